@@ -7,6 +7,7 @@
 * The message leads with the explanation of a failure in virtual time or of the built-in Paxos, unless ``explain=False``.
 * A failing plan is remembered in pytest's cache, and the test starts with it next time, until it has passed
   ``PASSES_TO_FORGET`` times in a row. In real time, one pass proves little.
+* If another version of the harness has recorded a plan, its passes do not count. A retest of it is skipped unless it fails.
 """
 
 from __future__ import annotations
@@ -151,8 +152,11 @@ class Torture:
         beside = self._node.path.parent
         paths = [beside / plan if (beside / plan).exists() else plan for plan in plans]
         result = _call_or_fail(partial(retest, *paths), **given)
+        message = "\n".join(f"{retested.verdict}: {retested.plan}: {retested.sentence}" for retested in result.plans)
+        if not all(retested.verdict == "PASS" or retested.would_pass for retested in result.plans):
+            _fail(message)
         if result.verdict != "PASS":
-            _fail("\n".join(f"{retested.verdict}: {retested.plan}: {retested.sentence}" for retested in result.plans))
+            pytest.skip(message)
         return result
 
     def _arguments(self, system: SystemLike, options: dict[str, Any]) -> dict[str, Any]:
@@ -196,6 +200,7 @@ class Torture:
         """Run the plan that failed last, on its backend, with the system as it is now."""
         from harness.api.running import run
         from harness.record.store import read_environment
+        from harness.stored.plans import load_plan, no_proof_of_fix
 
         if self._cache is None:
             return
@@ -211,6 +216,10 @@ class Torture:
         result = _call_or_fail(run, plan=plan, backend=facts.get("backend"), **same)
         if result.verdict != "INCONCLUSIVE":  # a fixed system may never reach the plan's triggers
             self._assert_passed(key, result, f"the plan that failed last time ({plan}) fails again\n", explain=explain)
+        if recorded_by := load_plan(Path(plan)).recorded_by:
+            text = f"{plan} has not failed again. {no_proof_of_fix(recorded_by)} `pytest --cache-clear` forgets it."
+            self._node.warn(pytest.PytestWarning(text))
+            return
         passes += 1
         self._cache.set(key, [plan, passes] if passes < PASSES_TO_FORGET else None)
 

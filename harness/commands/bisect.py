@@ -88,6 +88,7 @@ def _finding(good: str, bad: str, options: dict[str, Any]) -> Target:
     from harness.regression.bisecting import systems
     from harness.runs.plan_file import plan_path, written_plan, written_system
     from harness.runs.system_plan import PlanOptions
+    from harness.stored.plans import migrate
     from nemesis.plan import SystemUsed
     from nemesis.plan.reproducer import Reproducer
 
@@ -99,12 +100,17 @@ def _finding(good: str, bad: str, options: dict[str, Any]) -> Target:
         measured = msgspec.convert(written.get("reproducer"), Reproducer | None) or Reproducer((), "")
     except msgspec.ValidationError as error:
         raise UserError(f"{file}: reproducer: {error}; write it again with `torture shrink`") from error
+    recorded_by = str(migrate(written).get("recorded_by", ""))
+    if recorded_by:  # that version's failure rate says nothing about this one's, so BAD has to show it anew
+        measured = msgspec.structs.replace(measured, variations=0, reached=0, failed=0, packs=None)
     stored = written_system(written, plan_path(file).parent)
     if stored is None and _is_built_in(options):
-        return paxos.finding_target(file, measured, options["build"], options["jobs"])
-    asked = PlanOptions(options["system"] or "", options["settings"])
-    builds = systems.Builds(options["build"], good, bad)
-    return systems.finding_target(file, stored or SystemUsed(""), measured, asked, builds, options["jobs"])
+        target = paxos.finding_target(file, measured, options["build"], options["jobs"])
+    else:
+        asked = PlanOptions(options["system"] or "", options["settings"])
+        builds = systems.Builds(options["build"], good, bad)
+        target = systems.finding_target(file, stored or SystemUsed(""), measured, asked, builds, options["jobs"])
+    return target._replace(recorded_by=recorded_by)
 
 
 def _slowdown(good: str, bad: str, options: dict[str, Any]) -> Target:

@@ -70,8 +70,9 @@ EXAMPLES = {
 def command(path: Path, as_json: bool, **options: Any) -> int:
     """Run a recorded run or a plan again, on the recorded system, and compare with the record.
 
-    On a deterministic backend the replay is exact, and the digests are compared. Exit code 0: as recorded; 3: not
-    reproduced. Without a record, or with another system, the exit code is that of the verdict.
+    On a deterministic backend the replay is exact, and the digests are compared. If another version of the harness
+    made the record, only the broken rule is. Exit code 0: as recorded; 3: not reproduced.
+    Without a record, or with another system, the exit code is that of the verdict.
     """
     from harness.api.reproducing import replay
     from harness.backends.virtual.inspection import Frozen
@@ -92,7 +93,7 @@ def command(path: Path, as_json: bool, **options: Any) -> int:
     return emit_result(
         result.exit_code,
         run_directory=run,
-        **{name: getattr(result, name) for name in ("verdict", *copied, "mismatch", "recorded_by")},
+        **{name: getattr(result, name) for name in ("verdict", *copied, "mismatch", "recorded_by", "doubt")},
         tries=len(result.tries),
         digest=result.tries[0].digest,
         results=result.tries,
@@ -104,7 +105,13 @@ def _print(result: ReplayResult) -> None:
     print_tries(result.tries)
     if not result.deterministic:
         click.echo(f"the digests differ: {result.mismatch}")
+    if result.doubt:
+        click.echo(shown(result.doubt))
     if result.recorded_rule is None:
+        if result.recorded_by and not result.doubt:
+            click.echo(
+                f"the plan was recorded by {shown(result.recorded_by)} of the harness, which may run it differently"
+            )
         return
     click.echo(
         f"{result.reproduced} of {len(result.tries)} tries reproduced the recorded result "
@@ -114,15 +121,14 @@ def _print(result: ReplayResult) -> None:
         click.echo(f"{program} has changed since the run was recorded")
     if result.exact:
         click.echo("the digest matches the recording: this replay was exact")
+    elif result.recorded_by:
+        click.echo(f"only the rule was compared; an exact replay needs {shown(result.recorded_by)} of the harness")
     elif result.recorded_digest:
-        explained = result.changed_programs or result.recorded_by
-        cause = "" if explained else ": the code has changed since, or the run is not deterministic"
+        cause = "" if result.changed_programs else ": the code has changed since, or the run is not deterministic"
         click.echo(f"the digest was {result.recorded_digest} when it was recorded{cause}")
-        if result.recorded_by:
-            click.echo(f"the harness has changed since; an exact replay needs its {shown(result.recorded_by)}")
-        if result.mismatch and result.deterministic and not explained:
+        if result.mismatch and result.deterministic and not result.changed_programs:
             click.echo(f"the first difference: {result.mismatch}")
-    elif not result.reproduced and not result.tries[0].digest:
+    if not result.reproduced and not result.tries[0].digest:
         click.echo("real-time runs are not repeatable; use --tries to make more attempts")
     if result.directory:
         click.echo(f"run        {result.directory}")

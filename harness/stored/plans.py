@@ -69,6 +69,14 @@ def encode_copy(plan: Plan) -> bytes:
     return encode_plan(plan) if plan.recorded_by else encode_recorded(plan)
 
 
+def no_proof_of_fix(recorded_by: str) -> str:
+    """What to tell the user if a plan with this ``recorded_by`` has not failed again."""
+    return (
+        f"The plan was recorded by version {recorded_by} of the harness. This version may run it differently, so that "
+        "does not show that the bug is fixed."
+    )
+
+
 @cache
 def running_version() -> str:
     from importlib.metadata import PackageNotFoundError, version  # slow to import, and most processes never need it
@@ -115,7 +123,7 @@ def _fill_in_defaults_of_format_1(plan: PlanJson) -> None:
     load = plan.get("workload")
     if not isinstance(load, dict) or not load.keys() >= _RECORDED_LOAD:
         return
-    plan["recorded_by"] = FORMAT_1_RELEASES
+    plan.setdefault("recorded_by", FORMAT_1_RELEASES)
     load.setdefault("max_waiting", SHORT_BACKLOG)
     if has_system:
         load.setdefault("warms_up", False)

@@ -99,6 +99,19 @@ def test_failure_message_leads_with_the_explanation(pytester: pytest.Pytester, r
 
 
 @pytest.mark.slow
+def test_failing_plan_of_another_version_is_not_forgotten(
+    pytester: pytest.Pytester, runs: Runs, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    run(pytester)
+    runs.fail = False
+    monkeypatch.setattr("harness.stored.plans.running_version", lambda: "a later one")
+    for _ in range(PASSES_TO_FORGET + 1):
+        runs.called.clear()
+        run(pytester, "-W", "default").stdout.fnmatch_lines(["*recorded by version*"])
+        assert len(runs.called) == 2
+
+
+@pytest.mark.slow
 def test_failing_plan_is_rerun_first_until_it_passes_several_times(pytester: pytest.Pytester, runs: Runs) -> None:
     run(pytester)
     runs.fail = False

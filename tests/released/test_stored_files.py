@@ -126,8 +126,9 @@ def test_plans_and_results_keep_every_value(stored):
     results = list(stored.rglob("results.json"))
     assert plans and results
     for path in plans:
-        reread = encode_plan(load_plan(path))
-        assert set(lost(json.loads(path.read_bytes()), json.loads(reread))) <= {".version", *SWITCHES}, path
+        plan = load_plan(path)
+        fields = json.loads(encode_plan(plan)) | {"virtual": msgspec.structs.asdict(plan.virtual)}  # with its defaults
+        assert set(lost(json.loads(path.read_bytes()), fields)) <= {".version", *SWITCHES}, path
     for path in results:
         reread = msgspec.json.encode(read_results(path.parent))
         migrated = {".schema_version", ".world", ".environment.world"}

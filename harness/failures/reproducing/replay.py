@@ -1,7 +1,7 @@
 """Replay: run a plan again on a backend of its own system, and compare with what was recorded.
 
 On a deterministic backend a replay is exact: the same verdict and the same digest. In real time it may take several
-tries.
+tries. Another version of the harness may schedule the run differently, so there only the broken rule is compared.
 """
 
 import os
@@ -19,6 +19,7 @@ from harness.failures.reproducing.runner import Runner as BackendRunner
 from harness.record.replacing import can_hold_run, replacing_run
 from harness.record.results import Verdict, Violation, read_results
 from harness.record.store import environment, load_plan_or_run, read_environment
+from harness.stored.plans import no_proof_of_fix
 from nemesis.plan import Plan
 
 REPLAY = "replay"
@@ -57,13 +58,17 @@ class ReplayResult(msgspec.Struct, frozen=True):
     """The record of the last try, if one was kept."""
     recorded_by: str = ""
     """The commit or version of the harness that recorded the run, if it was another than this one."""
+    doubt: str = ""
+    """Why it proves no fix that the failure did not recur: another version has recorded the plan. Otherwise empty."""
 
     @property
     def verdict(self) -> Verdict:
         """FAIL if any try broke a rule."""
         if any(one.rule for one in self.tries):
             return Verdict.FAIL
-        return Verdict.INCONCLUSIVE if all(one.inconclusive for one in self.tries) else Verdict.PASS
+        if self.doubt or all(one.inconclusive for one in self.tries):
+            return Verdict.INCONCLUSIVE
+        return Verdict.PASS
 
     @property
     def violations(self) -> list[Violation]:
@@ -82,9 +87,10 @@ class ReplayResult(msgspec.Struct, frozen=True):
             return 70
         if self.recorded_rule is None:
             return {Verdict.FAIL: 1, Verdict.INCONCLUSIVE: 3}.get(self.verdict, 0)
-        if self.verdict is Verdict.INCONCLUSIVE and self.recorded_digest is None:
+        compares_digests = self.recorded_digest is not None and not self.recorded_by
+        if self.verdict is Verdict.INCONCLUSIVE and not compares_digests and not self.exact:
             return 3  # breaking no rule does not repeat a pass if too little was checked
-        return 0 if self.reproduced and (self.recorded_digest is None or self.exact) else 3
+        return 0 if self.reproduced and (self.exact or not compares_digests) else 3
 
 
 Runner = Callable[[Plan], Try]
@@ -125,6 +131,8 @@ def replay_plan(
                 plan_runner.keep(plan, last, run / REPLAY)
             kept = str(run / REPLAY)
     results = tuple(map(_try, attempts))
+    reproduced = sum(as_recorded(one, rule, plan_runner.same_failure) for one in results)
+    has_failed = bool(rule) or plan.reproducer is not None
     repeatable = len({one.digest for one in results}) == 1
     return ReplayResult(
         plan=name,
@@ -132,12 +140,13 @@ def replay_plan(
         tries=results,
         recorded_rule=rule,
         recorded_digest=digest if plan_runner.deterministic else None,
-        reproduced=sum(as_recorded(one, rule, plan_runner.same_failure) for one in results),
+        reproduced=reproduced,
         deterministic=repeatable,
         changed_programs=changed,
         mismatch=mismatch if repeatable else plan_runner.explain_mismatch(plan),
         directory=kept,
-        recorded_by="" if run is None else _other_harness(run),
+        recorded_by=_other_harness(plan, run),
+        doubt=no_proof_of_fix(plan.recorded_by) if plan.recorded_by and has_failed and not reproduced else "",
     )
 
 
@@ -168,10 +177,14 @@ def changed_programs(recorded_run: Path, replayed_run: Path) -> tuple[str, ...]:
     return tuple(sorted(path for path in before if now.get(path, before[path]) != before[path]))
 
 
-def _other_harness(run: Path) -> str:
-    before, now = read_environment(run), environment()
-    key = "commit" if before.get("commit") and now["commit"] else "version"
-    return "" if before.get(key, now[key]) == now[key] else f"{key} {before[key]}"
+def _other_harness(plan: Plan, run: Path | None) -> str:
+    """A run's record names the version more exactly than its plan does."""
+    before = {} if run is None else read_environment(run)
+    now = environment()
+    for key in ("version", "commit"):
+        if before.get(key) and now[key] and before[key] != now[key]:
+            return f"{key} {before[key]}"
+    return f"version {plan.recorded_by}" if plan.recorded_by else ""
 
 
 def as_recorded(one: Try, rule: str | None, same: Callable[[str, str], bool] = str.__eq__) -> bool:

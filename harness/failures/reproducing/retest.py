@@ -24,6 +24,7 @@ from harness.findings.symptoms import Failure, are_wrong_data, is_similar, title
 from harness.record.excuses import WITHHELD
 from harness.record.results import EXIT_CODES, Verdict, worst
 from harness.record.safety import is_safety_rule
+from harness.stored.plans import no_proof_of_fix
 from nemesis.plan import Pace, Plan
 from nemesis.plan.reproducer import Reproducer, Symptom, Wait
 from nemesis.triggers import event_of
@@ -34,6 +35,10 @@ MAX_IN_MEMORY_RUNS = 2000
 MAX_ERRORS = 3
 MAX_MISSED_PACKS = 2
 """If so many packs do not count, and these are the majority, the retest goes on with single variations."""
+_RENEW_PLAN = (
+    "To renew the plan, run `torture shrink` on it with the failing build. "
+    'To trust it as it is, set its field "recorded_by" to "".'
+)
 
 
 class PlanRetest(msgspec.Struct):
@@ -64,6 +69,8 @@ class PlanRetest(msgspec.Struct):
     """How many runs held the variations."""
     tested: Tested | None = None
     """What was run, and how that differs from the failing run."""
+    would_pass: bool = False
+    """Whether it is inconclusive only because another version of the harness has recorded the plan."""
 
 
 class RetestResult(msgspec.Struct, frozen=True):
@@ -121,6 +128,7 @@ class Retest:
         self._measured = replace(self._measured, waits=waits or self._measured.waits)
         self._variations = Variations(plan, pace, self._optional, self._measured)
         self._plan = self._variations.stored
+        self._recorded_by = plan.recorded_by
         self._known = known
         self._keep = keep
         self._changes = changes
@@ -325,6 +333,9 @@ class Retest:
             return Verdict.INCONCLUSIVE, f"{self._tally()} {objection}"
         if objection := self._variations.paced.objection:
             return Verdict.INCONCLUSIVE, f"{self._tally()} But {objection}."
+        if self._recorded_by:
+            self.result.would_pass = True
+            return Verdict.INCONCLUSIVE, f"{self._tally()} {no_proof_of_fix(self._recorded_by)} {_RENEW_PLAN}"
         is_reconfigured = changes is not None and changes.has_other_configuration
         bug = "If the configuration made no difference, an unfixed bug" if is_reconfigured else None
         sentences = [self._tally(), *self._adjustments(), _odds(self.result.chance, bug)]

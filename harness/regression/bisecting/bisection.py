@@ -19,6 +19,7 @@ from harness.regression.bisecting.metrics import Metric
 from harness.regression.bisecting.search import Conclusion, Search, Untestable
 from harness.regression.bisecting.slowdown import SlowdownQuestion
 from harness.regression.repository import Commit, Repository
+from harness.stored.plans import no_proof_of_fix
 from harness.workers.transfer import code_hash
 from nemesis.plan.reproducer import Reproducer
 from reports.wording import count, shown
@@ -37,6 +38,8 @@ class Target(NamedTuple):
     identity: object
     """All that affects a run, apart from the commit. Stored runs are used again only if it is the same."""
     max_runs: int
+    recorded_by: str = ""
+    """The plan's field of that name."""
 
 
 class Tested(msgspec.Struct, frozen=True):
@@ -102,6 +105,7 @@ class _Bisection:
     ) -> None:
         self._graph = graph
         self._odds = odds
+        self._recorded_by = target.recorded_by
         self._listener = listener
         self._journal = Journal(graph, subject, file, self._show_progress)
         wanted = target.wanted
@@ -120,7 +124,8 @@ class _Bisection:
         try:
             self._question.begin()
         except NotShown as why:
-            return BisectResult(f"{bad} does not show {self._question.topic}: {why}.")
+            sentence = f"{bad} does not show {self._question.topic}: {why}."
+            return BisectResult(f"{sentence} {no_proof_of_fix(self._recorded_by)}" if self._recorded_by else sentence)
         except Untestable as why:
             raise UserError(f"{bad} cannot be tested: {why}") from why
         except KeyboardInterrupt:

@@ -321,7 +321,7 @@ class HarnessProcess:
         (directory / "plan.json").write_bytes(encode_plan(plan))
         code = (
             "import sys; from pathlib import Path; from harness.runs.run import record_run\n"
-            "from nemesis.plan import load_plan\n"
+            "from harness.stored.plans import load_plan\n"
             f"{before}\n"
             "place = Path(sys.argv[1])\n"
             "outcome = record_run(load_plan(place / 'plan.json'), place / 'store')\n"

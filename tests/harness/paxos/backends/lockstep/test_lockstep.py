@@ -261,7 +261,7 @@ def test_killing_the_harness_leaves_no_agent_behind(tmp_path: Path) -> None:
     script = (
         "from pathlib import Path\n"
         "from harness.paxos.backends.lockstep.simulation import LockstepSimulation\n"
-        "from nemesis.plan import load_plan\n"
+        "from harness.stored.plans import load_plan\n"
         f"LockstepSimulation(load_plan(Path({str(tmp_path / 'plan.json')!r})), Path({str(tmp_path / 'logs')!r})).run()\n"
     )
     harness = subprocess.Popen([sys.executable, "-c", script])

@@ -49,7 +49,8 @@ def run_with(tmp_path, file, source, final_power_cut=False):
     (tmp_path / "edited" / "paxos_impl" / file).write_text(source)
     (tmp_path / "plan.json").write_text(json.dumps(PLAN | {"final_power_cut": final_power_cut}))
     code = (
-        "import sys; from pathlib import Path; from harness.runs.execute import execute; from nemesis.plan import load_plan\n"
+        "import sys; from pathlib import Path; from harness.runs.execute import execute\n"
+        "from harness.stored.plans import load_plan\n"
         "results = execute(load_plan(Path('plan.json')), Path('store'), report=False).results\n"
         "print(results.verdict, *(violation.rule for check in results.checks for violation in check.violations))"
     )
