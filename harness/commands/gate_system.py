@@ -9,7 +9,7 @@ from harness.commands.gate_output import finish_gate
 from harness.commands.progress import Terminal
 from harness.findings.known import read_known
 from harness.record.store import ensure_writable
-from harness.regression.gate import read_baseline
+from harness.regression.gate import allowing_for_other_load, read_baseline
 from harness.regression.result import GateResult
 from harness.regression.system import judge
 from harness.regression.system.reproducing import with_commands
@@ -44,7 +44,7 @@ def with_costs_and_search(
         result = replace(result, notes=(*result.notes, "the baseline has no costs; write it again to compare them"))
     with Terminal(quiet=as_json) as terminal:
         result = judge.judge_with_baseline(_request(asked, options, jobs, store, terminal), baseline, result)
-    return with_commands(result, asked, store.absolute())
+    return with_commands(allowing_for_other_load(result, baseline), asked, store.absolute())
 
 
 def known_file(options: dict[str, Any]) -> Path | None:

@@ -34,7 +34,7 @@ from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan, without_defaults
 from harness.runs.system_plan import PlanOptions
 from harness.workers.pool import WORKER_BYTES, Pool, WorkerDied, local_executor
-from nemesis.plan import Plan, Plant
+from nemesis.plan import PLAN_VERSION, Plan, Plant
 from nemesis.strategies import generate
 
 SCHEMA_VERSION = 1
@@ -70,6 +70,8 @@ class Baseline(msgspec.Struct, frozen=True):
     """For your own Paxos: the situations that a search has reached."""
     scope: dict[str, Any] = {}
     """What the system file has declared."""
+    plan_version: int = 1
+    """The plan format of the harness that measured it. Format 1 gave a user's system another load."""
 
 
 class Measurement(msgspec.Struct, frozen=True):
@@ -139,6 +141,7 @@ def write_baseline(
 ) -> None:
     """Write a ``Baseline`` as JSON with one line per plan, so that a diff shows which plans changed."""
     fields = {"schema_version": SCHEMA_VERSION, "plans_hash": plans_hash, "salts": salts, "commit": commit}
+    fields["plan_version"] = PLAN_VERSION
     of_system = {"costs": costs, "fit": fit, "reached": reached, "scope": scope}
     head = msgspec.json.encode(fields | {name: value for name, value in of_system.items() if value})
     rows = b",\n".join(msgspec.json.encode(plan_figures) for plan_figures in figures)
@@ -159,6 +162,17 @@ def read_baseline(path: Path) -> Baseline:
             f"{path} is a baseline of version {baseline.schema_version}; write it again with --write-baseline"
         )
     return baseline
+
+
+def allowing_for_other_load(result: GateResult, baseline: Baseline) -> GateResult:
+    """If a user's system had another load in the baseline, a worse figure need not be the change's fault."""
+    if baseline.plan_version == PLAN_VERSION or not result.worse:
+        return result
+    why = (
+        "the baseline was measured with the load of an earlier release; write it again on the commit before the change"
+    )
+    advisory = tuple(replace(comparison, hard=False) for comparison in result.comparisons)
+    return replace(result, comparisons=advisory, unknown=(*result.unknown, why))
 
 
 # -- runs -------------------------------------------------------------------------------------------------------------

@@ -15,6 +15,7 @@ from harness.regression.gate import (
     PLANS,
     SALTS,
     Measurement,
+    allowing_for_other_load,
     broken_runs,
     gate,
     generate_plans,
@@ -27,9 +28,10 @@ from harness.regression.gate import (
     write_plans,
 )
 from harness.regression.measure import Measured
+from harness.regression.result import GateResult
 from harness.stored.plans import load_plan
 from nemesis.faults import Fault
-from nemesis.plan import MILLISECOND, SECOND, Plan, PlanError, Plant, Workload
+from nemesis.plan import MILLISECOND, PLAN_VERSION, SECOND, Plan, PlanError, Plant, Workload
 from paxos_impl.mutants.registry import find, hash_of
 
 MS = MILLISECOND
@@ -76,6 +78,22 @@ def test_stored_plans_are_valid_and_numerous_enough() -> None:
     assert len({plan.seed for plan in plans}) >= 140
     assert sum(len(plan.faults) for plan in plans) > 2 * len(plans)
     assert PLANS.stat().st_size < 250_000
+
+
+@pytest.mark.parametrize(
+    ("plan_version", "factor", "exit_code"),
+    [
+        pytest.param(PLAN_VERSION, 3, 4, id="worse"),
+        pytest.param(1, 3, 3, id="worse under another load"),
+        pytest.param(1, 1, 0, id="the same under another load"),
+    ],
+)
+def test_baseline_with_another_load_cannot_fail_a_change(plan_version: int, factor: int, exit_code: int) -> None:
+    baseline = replace(read_baseline(BASELINE), plan_version=plan_version)
+    before = baseline.figures[:60]
+    after = [replace(figures, recovery_ns=factor * figures.recovery_ns) for figures in before]
+    result = GateResult("base", "head", 60, (), (compare_virtual(before, after, resamples=500),))
+    assert allowing_for_other_load(result, baseline).exit_code == exit_code
 
 
 def test_baseline_matches_the_stored_plans() -> None:
