@@ -90,9 +90,9 @@ def test_stored_plans_are_valid_and_numerous_enough() -> None:
 )
 def test_baseline_with_another_load_cannot_fail_a_change(plan_version: int, factor: int, exit_code: int) -> None:
     baseline = replace(read_baseline(BASELINE), plan_version=plan_version)
-    before = baseline.figures[:60]
+    before = baseline.figures
     after = [replace(figures, recovery_ns=factor * figures.recovery_ns) for figures in before]
-    result = GateResult("base", "head", 60, (), (compare_virtual(before, after, resamples=500),))
+    result = GateResult("base", "head", len(before), (), (compare_virtual(before, after),))
     assert allowing_for_other_load(result, baseline).exit_code == exit_code
 
 
