@@ -147,6 +147,6 @@ def test_power_cut_is_not_tried_if_a_node_reads_its_state_from_tmp(mode, is_data
     edit("main.py", "    inboxes =", f"{opens}    open('own.log', 'ab', 0).write(b'up')\n    inboxes =")
     edit("main.py", "        time.sleep(0.1)", "        time.sleep(0.1)\n        print(value, file=state)")
     results = run(kill("all") | {"kind": "power"}).results
-    assert results.verdict == "PASS", results.sentence
+    assert results.verdict == ("INCONCLUSIVE" if is_data else "PASS"), results.sentence
     assert ("power" in results.not_tried) == is_data
     assert any("/tmp/state.yaml" in excuse.example for excuse in results.excused) == is_data
