@@ -31,6 +31,7 @@ from msgspec.structs import replace
 from harness.backends.boxes.children import ChildFaults
 from harness.backends.boxes.disk.plain_folder import STORE
 from harness.backends.boxes.disk.server import OPERATIONS
+from harness.backends.boxes.disk.size_limit import PlainFolders
 from harness.backends.boxes.disks import Disks
 from harness.backends.boxes.folders import Folders
 from harness.backends.boxes.group_traffic import relies_on_ipv6_loopback, undelivered_kinds
@@ -118,6 +119,8 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         self.clients = ClientProcesses(system, self.cluster, self.directory, self._wait)
         self._logged_leader = LoggedLeader(plan, system, self._incarnation_of)
         self.disks = Disks()
+        plain = {} if abilities().has_disks else {node.name: self._folders.backing(node.name) for node in nodes}
+        self._plain_folders = PlainFolders(plain, plan.virtual.disk_mb << 20)
         self._host: BoxHost | None = None
         self.starved_ns = StarvationMeter(self._thread_times).total_ns
 
@@ -164,6 +167,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             end.close()
         if not self._wait(lambda: host.ready, START_S):
             raise BackendError(f"the boxes were not ready within {START_S:g} s; see {logs}")
+        self.disks.ask_all("set_size", self.plan.virtual.disk_mb << 20)
         self.restart(first_to_start(self.system, self.cluster))
 
     def _setup(self) -> Setup:
@@ -240,6 +244,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             host.poll()
             raise
         host.poll()
+        self._plain_folders.check()
         for leader in self._select(self.clients.poll_probe()):
             if leader.up:
                 self.note("leader", (leader.name,), {"asked_ns": time.monotonic_ns()})

@@ -6,9 +6,10 @@ Without FUSE there are none, and nodes use plain directories.
 import socket
 import time
 from collections.abc import Container, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 from harness.backends.boxes.disk.control import CLOSE_S, MOMENTS, DiskControl, DiskGone
+from harness.backends.boxes.disk.size_limit import too_small
 from harness.backends.contract import WatchedEvent
 from nemesis.backend_interface import Evidence
 from nemesis.faults import Parameter, errors_at_exit, fault_counts, injected_errors
@@ -49,9 +50,15 @@ class Disks:
                 late.append(node)
         return late
 
-    def ask_all(self, operation: str) -> None:
+    def ask_all(self, operation: str, *arguments: int) -> None:
         for disk in self.controls.values():
-            disk.ask(operation)
+            disk.ask(operation, *arguments)
+
+    def must_have_had_space(self, node: int, name: str) -> None:
+        """Raises LimitReached if the disk was too small, which is the likely cause of the node's failure."""
+        with suppress(DiskGone):  # the supervisor reports why
+            if node in self.controls and (size_bytes := self.controls[node].ask("exhausted_size")):
+                raise too_small(name, size_bytes)
 
     def program_starts(self, node: int) -> None:
         if node in self.controls:

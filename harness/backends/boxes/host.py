@@ -140,6 +140,8 @@ class BoxHost:
         if target.exit_code is None:
             target.exit_code = notice.code
         if not target.expected_to_die and not node.expected_to_die and not node.failure:
+            if target.exit_code:
+                self._disks.must_have_had_space(node.id, node.name)
             evidence = self._exit_evidence(node, notice.process) | self._disks.errors_of(node.id, notice.process)
             self._note("exit", (source_name(node.name, notice.process),), evidence)
         node.stop_if_empty()

@@ -14,6 +14,7 @@ from harness.backends.boxes.disk import protocol
 from harness.backends.boxes.disk.handles import Handles
 from harness.backends.boxes.disk.protocol import ROOT_NODE, Ability, Operation, Valid
 from harness.backends.disk_model.inodes import Inode
+from harness.backends.disk_model.space import Space
 from harness.backends.disk_model.volume import NAME_BYTES_MAX, Volume
 
 WRITE_BYTES_MAX = 1 << 20
@@ -29,6 +30,7 @@ _ABILITIES = sum(Ability) - Ability.ASYNC_DIO
 With it, ``io_submit`` on an O_DSYNC file sends no sync request, so sync faults could not affect it.
 """
 _NO_NODE = 0
+_PUNCH_HOLE = 0x02
 _ENTRY_BYTES = protocol.ENTRY.size + protocol.ATTRIBUTES.size
 
 Reply = bytes | None
@@ -36,8 +38,9 @@ Reply = bytes | None
 
 
 class Requests:
-    def __init__(self, volume: Volume) -> None:
+    def __init__(self, volume: Volume, space: Space) -> None:
         self.volume = volume
+        self._space = space
         self.uid = self.gid = 0
         """The caller of the current request. The server sets them."""
         self.nodes: dict[int, Inode] = {ROOT_NODE: volume.top}
@@ -263,6 +266,8 @@ class Requests:
 
     def allocate(self, inode: Inode, body: memoryview) -> Reply:
         _, offset, length, mode, _ = protocol.ALLOCATE.unpack_from(body)
+        if not mode & _PUNCH_HOLE and not self.volume.full and self._space.take(inode, offset, length) < length:
+            raise self._space.refuse()
         self.volume.allocate(inode, offset, length, mode)
         return b""
 
@@ -296,13 +301,15 @@ class Requests:
 
     def report_space(self, inode: Inode, body: memoryview) -> Reply:
         space = os.statvfs(self.volume.store)
-        free = space.f_bfree
-        available = space.f_bavail
+        blocks = min(space.f_blocks, self._space.size // space.f_frsize)
+        own_free = max(0, self._space.free() + self._space.reclaimable(still_open=lambda: ())) // space.f_frsize
+        free = min(space.f_bfree, own_free)
+        available = min(space.f_bavail, own_free)
         if self.volume.full:
             free = available = 0
             self.volume.count_refusal()  # the fault took effect: a program may stop because it sees no free space
         sizes = (space.f_bsize, NAME_BYTES_MAX, space.f_frsize)
-        return protocol.FILE_SYSTEM.pack(space.f_blocks, free, available, space.f_files, space.f_ffree, *sizes, 0)
+        return protocol.FILE_SYSTEM.pack(blocks, free, available, space.f_files, space.f_ffree, *sizes, 0)
 
 
 def _name(body: memoryview, start: int = 0) -> bytes:

@@ -20,6 +20,7 @@ import gc
 import os
 import select
 import socket
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterable
@@ -31,6 +32,7 @@ from harness.backends.boxes.disk import protocol
 from harness.backends.boxes.disk.plain_folder import export_folder, import_folder
 from harness.backends.boxes.disk.protocol import ROOT_NODE, Operation
 from harness.backends.boxes.disk.requests import WRITE_BYTES_MAX, Reply, Requests
+from harness.backends.boxes.disk.size_limit import HostSpace
 from harness.backends.disk_model.data_log import Coverage
 from harness.backends.disk_model.inodes import Inode
 from nemesis.backend_interface import Evidence
@@ -124,7 +126,8 @@ class Server:
         self.fail_next_sync = False
         self.power = True
 
-        self.requests = Requests(self.volume)
+        self.space = HostSpace(self.volume, sys.maxsize)
+        self.requests = Requests(self.volume, self.space)
         self.handlers = self.requests.handlers | {
             Operation.WRITE: self.write,
             Operation.FSYNC: self.sync,
@@ -245,6 +248,11 @@ class Server:
         _, offset, size, write_flags, _, flags, _ = protocol.WRITE.unpack_from(body)
         data = body[protocol.WRITE.size : protocol.WRITE.size + size]
         from_mapping = write_flags & protocol.WRITE_FROM_MAPPING
+        if not self.volume.full:  # that fault has its own rules
+            fitting = self.space.take(inode, offset, size)
+            if from_mapping and fitting < size:
+                raise self.space.refuse()
+            data = data[:fitting]
         write = self.volume.write_accepted if from_mapping else self.volume.write
         written = write(inode, offset, data)
         if self.on_write is not None and not from_mapping:
@@ -465,6 +473,14 @@ class Server:
                 if error.errno not in (errno.ENOENT, errno.ENODEV, errno.ENOTDIR):  # the kernel has not cached it
                     raise
 
+    def set_size(self, size_bytes: int) -> None:
+        self.space.size = size_bytes
+        self.space.credit = 0
+
+    def exhausted_size(self) -> int:
+        """The disk's size if it was too small for a call, and otherwise 0."""
+        return self.space.size if self.space.ran_out else 0
+
     def set_full(self, on: bool) -> None:
         self.volume.full = bool(on)
 
@@ -496,6 +512,8 @@ class Server:
 
     _commands: dict[str, Callable[..., Any]] = {  # noqa: RUF012
         "ping": lambda self: None,
+        "set_size": set_size,
+        "exhausted_size": exhausted_size,
         "watch": watch,
         "sites_seen": sites_seen,
         "release_hold": release_hold,

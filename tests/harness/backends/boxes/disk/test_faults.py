@@ -13,8 +13,8 @@ import pytest
 
 from harness.backends.boxes.disk.control import DiskGone
 from harness.backends.boxes.disk.plain_folder import STORE, import_folder
+from harness.backends.disk_model.space import Space
 from harness.backends.disk_model.volume import Volume
-from harness.backends.virtual.disk.space import Space
 from tests.harness.backends.boxes.disk.conftest import Disk, inside, names
 from tests.harness.backends.boxes.disk.test_operations import refused
 
