@@ -1,6 +1,7 @@
 """Capture a tested program's output line by line, with timestamps, in a file of bounded size.
 
-``harness/record/log_lines.py`` defines the format. If a log or a line grows too large, a marker replaces its middle.
+``harness/record/log_lines.py`` defines the format. If a line grows too large, a marker replaces its middle. If a log does,
+its middle keeps only the lines that ``needed_lines.py`` chooses.
 
 Standard output is a terminal, because C, Python, Perl and Ruby otherwise buffer it in blocks, and a kill loses the last
 block. Standard error is a pipe: programs do not buffer it, and logging libraries that write there change their format
@@ -8,18 +9,30 @@ for a terminal.
 """
 
 import errno
+import io
 import os
 import re
 import select
 import time
 import tty
-from collections.abc import Callable, Hashable, Mapping
+from bisect import bisect_right
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import accumulate
 from pathlib import Path
 
-from harness.record.line_authors import UNKNOWN, note_author
-from harness.record.log_lines import ABRIDGED, LOAD_BEGINS, LONGEST_LINE, LONGEST_WHOLE_LINE, NO_NEWLINE, STAMP
-from harness.record.log_lines import LEFT_OUT as LEFT_OUT_TEXT
+from harness.backends.needed_lines import NeededLines
+from harness.record.line_authors import UNKNOWN, note_author, read_authors, write_authors
+from harness.record.log_lines import (
+    ABRIDGED,
+    LEFT_OUT,
+    LOAD_BEGINS,
+    LONGEST_LINE,
+    LONGEST_WHOLE_LINE,
+    NO_NEWLINE,
+    STAMP,
+    THINNED,
+)
 from harness.record.unmasked_logs import start_copy
 from harness.redaction.masking import Mask
 from harness.text.ansi import CONTROL_SEQUENCE
@@ -27,11 +40,14 @@ from harness.text.ansi import CONTROL_SEQUENCE
 FIRST_BYTES = 8 << 20
 """How much of the beginning of a log is kept."""
 LAST_BYTES = 8 << 20
-"""How much of the end of a log is kept, at most."""
+"""How much of the end of a log is kept, at least."""
+MIDDLE_BYTES = 128 << 20
+"""How much of the middle of a log is kept, at most. The checks hold all of it in memory."""
 CHUNK_BYTES = 1 << 20
 LATE_NEWLINE_NS = 10_000_000
 """If a line's newline comes this much later than its text, the line has the time of its text."""
-LEFT_OUT = f"{LEFT_OUT_TEXT}\n".encode()
+_THINNED = f"{THINNED}\n".encode()
+_LEFT_OUT = f"\n{LEFT_OUT}\n".encode()
 _CONTROL_SEQUENCE = re.compile(CONTROL_SEQUENCE.pattern.encode())
 
 
@@ -53,12 +69,16 @@ def open_streams(terminal: bool) -> tuple[list[int], list[int]]:
 
 
 class _StampedFile:
-    """A file of lines with timestamps. If it grows too large, it loses its middle."""
+    """A file of lines with timestamps. It has a beginning, a thinned middle, and an end that is thinned when it is full."""
 
-    def __init__(self, path: Path, decimals: int) -> None:
+    def __init__(self, path: Path, decimals: int, patterns: Sequence[str]) -> None:
         self.path = path
+        self._needed = NeededLines(patterns)
+        self._middle_bytes = 0
+        self._is_full = False
+        """Whether needed lines have been lost."""
         self.decimals = decimals
-        self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
+        self._file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
         self._size = os.fstat(self._file).st_size
         self._lines = self._count_lines()
         self._last_pid = UNKNOWN
@@ -73,17 +93,41 @@ class _StampedFile:
         stamp = self._stamp(seconds).encode()
         # Each newline begins another line, unless it is the last byte.
         stamped = stamp + lines[:-1].replace(b"\n", b"\n" + stamp) + lines[-1:]
-        truncates = self._size > FIRST_BYTES + LAST_BYTES
-        if truncates:
-            os.ftruncate(self._file, FIRST_BYTES)
-            self._size = FIRST_BYTES
-            self._lines = self._count_lines()
-            stamped = b"\n" + LEFT_OUT + stamped
-        if pid != self._last_pid or (truncates and pid != UNKNOWN):
+        if pid != self._last_pid:
             note_author(self.path, self._lines, pid)
             self._last_pid = pid
         self._lines += lines.count(b"\n")
         self._size += os.write(self._file, stamped)
+        if self._size > FIRST_BYTES + self._middle_bytes + 2 * LAST_BYTES and lines.endswith(b"\n"):
+            self._thin()
+
+    def _thin(self) -> None:
+        """Move the needed lines before the last ``LAST_BYTES`` to the middle, and drop the others."""
+        offset = FIRST_BYTES + self._middle_bytes - 1
+        straddling, *lines = io.BytesIO(os.pread(self._file, self._size - offset, offset))
+        offset += len(straddling)
+        lines = [line for line in lines if line != _THINNED]
+        starts = list(accumulate(map(len, lines), initial=0))
+        count = bisect_right(starts, starts[-1] - LAST_BYTES) - 1
+        if count <= 0:
+            return
+        kept = [] if self._is_full else self._needed.among(lines, count)
+        middle = b"".join(lines[position] for position in kept)
+        if self._middle_bytes + len(middle) > MIDDLE_BYTES and not self._is_full:
+            kept, middle = [], _LEFT_OUT
+            self._is_full = True
+        os.ftruncate(self._file, offset)
+        self._size = offset + os.write(self._file, b"".join([middle, _THINNED, *lines[count:]]))
+        self._middle_bytes = offset + len(middle) - FIRST_BYTES
+        self._keep_authors(len(lines), [*kept, *range(count, len(lines))])
+
+    def _keep_authors(self, last_lines: int, kept: list[int]) -> None:
+        """``kept``: positions among the last lines."""
+        earlier = self._lines - last_lines
+        pids = read_authors(self.path, self._lines)
+        if any(pids):
+            write_authors(self.path, pids[:earlier] + [pids[earlier + position] for position in kept])
+        self._lines = earlier + len(kept)
 
     def close(self) -> None:
         os.close(self._file)
@@ -120,12 +164,19 @@ class _Stream:
 class OutputLog:
     """The log of one process. ``log_events``: name -> regular expression.
 
-    ``started_ns``: time 0 on the clock ``now_ns``.
+    ``started_ns``: time 0 on the clock ``now_ns``. ``patterns``: the lines that match these are never dropped.
     """
 
     def __init__(
-        self, path: Path, log_events: Mapping[str, str], started_ns: int, now_ns: Callable[[], int], decimals: int = 3
+        self,
+        path: Path,
+        log_events: Mapping[str, str],
+        started_ns: int,
+        now_ns: Callable[[], int],
+        decimals: int = 3,
+        patterns: Sequence[str] = (),
     ) -> None:
+        self._patterns = patterns
         self._events = {name: re.compile(pattern.encode(), re.MULTILINE) for name, pattern in log_events.items()}
         self._started_ns = started_ns
         self._now_ns = now_ns
@@ -134,7 +185,7 @@ class OutputLog:
         self.mask = Mask({})
         """Applied to the stored log and for ``on_lines``, so that no secret gets into a site, and from there into a plan."""
         self._streams: dict[Hashable, _Stream] = {}
-        self._stored = _StampedFile(path, decimals)
+        self._stored = _StampedFile(path, decimals, patterns)
         self._unmasked: _StampedFile | None = None
         """The copy for the checks, once masking has changed a line."""
 
@@ -216,7 +267,7 @@ class OutputLog:
         if masked is None:
             masked = lines
         if masked != lines and self._unmasked is None and (copy := start_copy(self._stored.path)):
-            self._unmasked = _StampedFile(copy, self._stored.decimals)
+            self._unmasked = _StampedFile(copy, self._stored.decimals, self._patterns)
         seconds = max(0, at_ns - self._started_ns) / 1e9
         if self._unmasked:
             self._unmasked.append(lines, seconds, pid)
@@ -236,9 +287,15 @@ class NodeOutput(OutputLog):
     """A log that is fed in real time from the pipe or the streams that a program prints into."""
 
     def __init__(
-        self, read_fd: int | list[int], path: Path, log_events: Mapping[str, str], started_ns: int, decimals: int = 3
+        self,
+        read_fd: int | list[int],
+        path: Path,
+        log_events: Mapping[str, str],
+        started_ns: int,
+        decimals: int = 3,
+        patterns: Sequence[str] = (),
     ) -> None:
-        super().__init__(path, log_events, started_ns, lambda: time.monotonic_ns(), decimals)
+        super().__init__(path, log_events, started_ns, lambda: time.monotonic_ns(), decimals, patterns)
         self._fds = [read_fd] if isinstance(read_fd, int) else list(read_fd)
         self._readable = select.epoll()
         for fd in self._fds:

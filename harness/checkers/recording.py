@@ -188,6 +188,7 @@ class Recording:
         """Whether the plan makes TCP messages arrive in pieces."""
         self.coverage = Coverage(1, 1, "runs")
         """The coverage that the checker has reported with ``covered``."""
+        self._searched: set[str] = set()
 
     def covered(self, checked: int, total: int, unit: str) -> None:
         """Report how much your checker examined, as in ``covered(3, 4, "snapshots")``.
@@ -268,11 +269,15 @@ class Recording:
     @property
     def logs(self) -> list[LogLine]:
         """Every line that the nodes printed, merged by time."""
+        self._searched.add("")
         return self._case.logs.lines
 
     def grep(self, pattern: str | re.Pattern[str]) -> list[tuple[LogLine, re.Match[str]]]:
         """The log lines that match a regular expression, each with its match, merged by time."""
-        return self._case.logs.search(pattern)
+        compiled = re.compile(pattern)
+        has_flags = not isinstance(pattern, str) and compiled.flags != re.UNICODE
+        self._searched.add("" if has_flags else compiled.pattern)
+        return self._case.logs.search(compiled)
 
     @cached_property
     def leaders(self) -> list[tuple[int, str]]:
@@ -315,6 +320,11 @@ class Recording:
             anomaly=anomaly,
             events=tuple(sorted(events, key=lambda event: event["time_ns"])),
         )
+
+
+def searched_patterns(run: Recording) -> set[str]:
+    """What a checker has looked for in the logs so far. The empty pattern stands for all lines."""
+    return run._searched
 
 
 def event_of(evidence: Evidence) -> dict[str, Any]:

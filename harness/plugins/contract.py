@@ -95,6 +95,8 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """``(system) -> Iterable[str]``: what is wrong with the members that its base class adds to ``System``."""
     log_files: EntryPoint | None = None
     """``(system) -> tuple[str, ...]``: patterns for the files whose lines count as printed."""
+    line_patterns: EntryPoint | None = None
+    """``(system) -> tuple[str, ...]``: the regular expressions that its own checks look for in the logs."""
     starts_client_programs: EntryPoint | None = None
     """``(system) -> bool``: whether its own ``load`` starts programs of the user."""
     gaps: EntryPoint | None = None

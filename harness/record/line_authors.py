@@ -1,11 +1,12 @@
 """Which process printed each line of a log. Only virtual time knows that.
 
 For ``logs/n1.1.log``, the file ``trace/n1.1.pids`` has a row ``POSITION PID`` wherever the process changes. It holds
-from that line on, counted from 0. If the log was truncated, a later row may go back, and replaces the earlier ones.
+from that line on, counted from 0. In an older run, a later row may go back, and replaces the earlier ones.
 """
 
 import re
 import shutil
+from collections.abc import Sequence
 from pathlib import Path
 
 UNKNOWN = 0
@@ -21,6 +22,12 @@ def note_author(log: Path, position: int, pid: int) -> None:
     path.parent.mkdir(exist_ok=True)
     with path.open("ab", buffering=0) as file:
         file.write(b"%d %d\n" % (position, pid))
+
+
+def write_authors(log: Path, pids: Sequence[int]) -> None:
+    """Replace the record with the process id of each line."""
+    changes = (position for position, pid in enumerate(pids) if position == 0 or pid != pids[position - 1])
+    _file_for(log).write_bytes(b"".join(b"%d %d\n" % (position, pids[position]) for position in changes))
 
 
 def copy_authors(log: Path, copy: Path) -> None:

@@ -25,6 +25,8 @@ from harness.text.ansi import without_ansi
 
 LOAD_BEGINS = "-- here the load begins --"
 LEFT_OUT = "... lines left out here: the program printed more than can be kept ..."
+"""Any line may be missing there."""
+THINNED = "... from the middle of this log up to here, only the lines that the checks read were kept ..."
 STAMP = re.compile(r"^ *(-?\d+\.\d{3,9}) ", re.MULTILINE)
 LONGEST_WHOLE_LINE = 5 << 20
 """In bytes. It has room for the largest value that a workload writes."""
@@ -105,8 +107,13 @@ class LogFile:
 
     @property
     def is_truncated(self) -> bool:
-        """Whether lines are missing from its middle."""
+        """Whether lines that a check needs may be missing from its middle."""
         return f"\n{LEFT_OUT}\n" in self.text
+
+    @property
+    def is_thinned(self) -> bool:
+        """Whether its middle has only reports of bugs, assertions, and the matches of the system's patterns."""
+        return f"\n{THINNED}\n" in self.text
 
     def overlong_lines(self, pattern: re.Pattern[str]) -> int:
         """How many lines have lost their middle, and match the pattern without it. ``search`` skips them."""

@@ -49,6 +49,7 @@ from harness.backends.isolation.network import NODES_MAX, node_address
 from harness.backends.isolation.written_files import written_files
 from harness.backends.link_proxy import ProxyConnection
 from harness.backends.logged_leader import LoggedLeader
+from harness.backends.needed_lines import patterns_of
 from harness.backends.open_files import listening
 from harness.backends.probe.abilities import abilities, require_boxes, why_no_virtual_time
 from harness.backends.probe.advice import on_one_line
@@ -190,6 +191,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             disks=abilities().has_disks,
             log_events=dict(self.system.log_events),
             log_files=log_files_of(self.system),
+            line_patterns=patterns_of(self.system),
             stamp_decimals=6 if plugin_for(self.plan).checks_printed_lines else 3,
             secrets=secrets_of(self.plan),
             started_ns=self.started_ns,

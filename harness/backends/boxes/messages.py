@@ -54,6 +54,8 @@ class Setup(msgspec.Struct, frozen=True, tag=True):
     restoration: Restoration | None = None
     shared_localhost: bool = False
     log_files: tuple[str, ...] = ()
+    line_patterns: tuple[str, ...] = ()
+    """The lines that match these are kept, however long a log is."""
     stamp_decimals: int = 3
     shared_unix_sockets: bool = False
 

@@ -397,7 +397,7 @@ class _Server:
         with suppress(PermissionError):  # over the user's limit for large pipes; a small pipe is only slower
             fcntl.fcntl(error_pipe, fcntl.F_SETPIPE_SZ, OUTPUT_BYTES)
         path = Path(setup.directory) / "logs" / program.log
-        log_file = NodeOutput(near, path, setup.log_events, setup.started_ns, setup.stamp_decimals)
+        log_file = NodeOutput(near, path, setup.log_events, setup.started_ns, setup.stamp_decimals, setup.line_patterns)
         self._mask.add(setup.secrets)
         self._mask.add(secrets_of_program(program.command, program.environment))
         if isinstance(request, Start):

@@ -27,6 +27,7 @@ from harness.backends.isolation.network import node_address
 from harness.backends.isolation.written_files import written_files
 from harness.backends.lines.own_code import OwnCode
 from harness.backends.logged_leader import LoggedLeader
+from harness.backends.needed_lines import patterns_of
 from harness.backends.probe.abilities import require_virtual_time
 from harness.backends.virtual.code_sites import CodeSites, forget_line_tables
 from harness.backends.virtual.crash_images import DiskImage, Situation
@@ -234,6 +235,7 @@ class VirtualBackend:
             nodes=tuple((machine.name, machine.address) for machine in self.machines),
             log_events=dict(self.system.log_events),
             log_files=log_files_of(self.system),
+            line_patterns=patterns_of(self.system),
             lines_by_process=plugin_for(self.plan).checks_printed_lines,
             environment=dict(os.environ),
             trace=self._inspection.trace,

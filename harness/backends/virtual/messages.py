@@ -80,6 +80,8 @@ class Setup(NamedTuple):
     """A run from a crash image begins at the image's time."""
     shared_localhost: bool = False
     log_files: tuple[str, ...] = ()
+    line_patterns: tuple[str, ...] = ()
+    """The lines that match these are kept, however long a log is."""
     lines_by_process: bool = False
     """Whether each process has lines of its own. Otherwise one can continue another's line, as shell scripts do."""
     has_faults: bool = True

@@ -16,6 +16,7 @@ def check(case: Case) -> CheckResult:
     types = Counter(call.type for call in case.calls)
     counts = {"operations": len(case.calls), "fault_events": len(case.faults), "torn_tails": len(case.run.torn)}
     problems = [problem for part in ("history", "faults", "end") for problem in case.problems[part]]
+    problems += truncated_logs(case)
     if problems:
         more = f" (and {len(problems) - 1} more)" if len(problems) > 1 else ""
         return CheckResult(
@@ -29,6 +30,14 @@ def check(case: Case) -> CheckResult:
     coverage = all_of(len(case.calls), "operations")
     excused = (*calm_errors(case), *_unknown_outcomes(case))
     return CheckResult(NAME, Verdict.PASS, summary, (), counts, ABOUT, coverage=coverage, excused=excused)
+
+
+def truncated_logs(case: Case) -> list[str]:
+    return [
+        f"{file.source} printed more than can be kept, so the middle of its log was not checked; shorten the run"
+        for file in case.logs.files
+        if file.is_truncated
+    ]
 
 
 def _unknown_outcomes(case: Case) -> tuple[Excuse, ...]:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from harness.checkers.blackbox.facts import declared
 from harness.checkers.case import Case, conclude
 from harness.checkers.checker import Checker, Inconclusive
-from harness.checkers.recording import Recording
+from harness.checkers.recording import Recording, searched_patterns
 from harness.errors import UserError
 from harness.record.results import CheckResult, Verdict, Violation
 from harness.record.unmasked_checks import masked_result
@@ -79,7 +79,24 @@ def _run(checker: Any, name: str, case: Case) -> list[CheckResult]:
         if not violations:
             return [crash]
         errors.append(replace(crash, name=f"{name}-error"))
+    if why := _missed_lines(case, run):
+        doubt = f"; it reported `{violations[0].sentence}`" if violations else ""
+        return [CheckResult(name, Verdict.INCONCLUSIVE, why + doubt, about=about), *errors]
     return [conclude(name, about, case, (), violations, "no violation", coverage=run.coverage), *errors]
+
+
+def _missed_lines(case: Case, run: Recording) -> str:
+    """Says so if the checker has looked for lines that the harness may have dropped."""
+    patterns = searched_patterns(run)
+    for file in case.logs.files if patterns else ():
+        if file.is_truncated:
+            return f"it reads the logs, but {file.source} printed more than can be kept; shorten the run"
+        if file.is_thinned and not patterns.issubset(declared(case).patterns):
+            return (
+                f"it reads lines that were dropped from the middle of {file.source}'s long log; to keep them, "
+                "use only `run.grep`, and add each of its patterns to `log_events`"
+            )
+    return ""
 
 
 def _as_list(returned: Any) -> Iterable[Any]:

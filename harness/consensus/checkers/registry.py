@@ -14,7 +14,7 @@ from harness.consensus.checkers import agreement, liveness, validity, votes
 from harness.consensus.checkers.pattern_errors import without_misreadings
 from harness.consensus.checkers.printed_record import record_of
 from harness.consensus.checkers.suspicious_steps import descents_in
-from harness.consensus.system import CATCH_UP, NOTE, PROGRESS
+from harness.consensus.system import CATCH_UP, NOTE, PATTERNS, PROGRESS
 from harness.record.excuses import in_one_run
 from harness.record.results import CHECK_PREFIX, CheckResult, Verdict, Violation
 from nemesis.tolerance.fault_model import needless_on_streams
@@ -36,9 +36,34 @@ def check_consensus(case: Case) -> list[CheckResult]:
     if case.calls:
         checkers += entries((availability,))
     results = without_misreadings(case, run_all(checkers, case))
+    if _has_lost_steps(case):
+        results = [_in_doubt(result) if result.name in _needing_all_lines(case) else result for result in results]
     if invariants := guarded(LOG_INVARIANTS, log_agreement.ABOUT, log_agreement.check_beside_learners, case):
         results.append(replace(invariants, name=LOG_INVARIANTS))
     return [*results, *user_checkers.check_all(case, taken=[result.name for result in results])]
+
+
+def _has_lost_steps(case: Case) -> bool:
+    patterns = (getattr(record_of(case).declared, name) for name in PATTERNS)
+    return any(case.logs.unreadable(pattern) for pattern in patterns if pattern)
+
+
+def _needing_all_lines(case: Case) -> set[str]:
+    """The checks that may take a missing line for a violation."""
+    record = record_of(case)
+    names = {votes.NAME, PROGRESS, CATCH_UP}
+    if not record.has_numbered_instances:
+        names.add(agreement.NAME)
+    if not record.declared.has_load:
+        names.add(validity.NAME)
+    return names
+
+
+def _in_doubt(result: CheckResult) -> CheckResult:
+    if not result.violations:
+        return result
+    summary = "it needs lines that were too many or too long to keep; print less, or shorten the run"
+    return CheckResult(result.name, Verdict.INCONCLUSIVE, summary, about=result.about)
 
 
 def not_tried(case: Case, untried: Sequence[str], checks: Sequence[CheckResult]) -> tuple[str, ...]:
@@ -84,6 +109,7 @@ def _check_record(case: Case) -> CheckResult:
     summary = f"{lines:,} printed lines, {len(case.calls):,} requests"
     name, about = complete_record.NAME, complete_record.ABOUT
     if gaps:
-        summary = "a line over 5 MiB or a log over 16 MB has lost its middle, which was not checked; print less"
+        overlong = "a line of over 5 MiB has lost its middle, which was not checked; print less"
+        summary = next(iter(complete_record.truncated_logs(case)), overlong)
         return CheckResult(name, Verdict.INCONCLUSIVE, summary, stats={"unreadable": gaps}, about=about)
     return conclude(name, about, case, ("history", "faults", "end"), [], summary, coverage=all_of(lines, "lines"))

@@ -45,6 +45,12 @@ class Declared(msgspec.Struct, frozen=True, omit_defaults=True):
     """Without the usual size."""
     quorum_sizes: dict[str, int] = {}
 
+    @property
+    def patterns(self) -> tuple[str, ...]:
+        """The lines that match these are kept, however long a log is."""
+        named = (self.agreement, self.never_decreases, self.never_decreases_until_restart, self.log_events)
+        return tuple(filter(None, (*(pattern for group in named for pattern in group.values()), self.expected_errors)))
+
 
 def declared_by(system: System) -> Declared:
     return Declared(

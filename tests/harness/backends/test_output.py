@@ -7,9 +7,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.backends import output
+from harness.backends import needed_lines, output
 from harness.backends.output import NodeOutput, OutputLog
-from harness.record.log_lines import Logs, last_lines
+from harness.record.log_lines import THINNED, Logs, last_lines
 
 
 def opened(path: Path, **log_events: str) -> tuple[int, NodeOutput]:
@@ -34,20 +34,21 @@ def test_each_line_is_timestamped_and_matched_against_log_events(tmp_path: Path,
 def test_oversized_log_keeps_its_first_and_newest_lines(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr(output, "FIRST_BYTES", 2000)
     monkeypatch.setattr(output, "LAST_BYTES", 2000)
+    monkeypatch.setattr(needed_lines, "CONTEXT_BYTES", 100)
     write, kept = opened(tmp_path / "n1.log")
     for number in range(5000):
         os.write(write, b"line %d\n" % number)
         kept.read()
     text = (tmp_path / "n1.log").read_text()
-    assert len(text) < 6000
+    assert len(text) < 6500
     assert "line 0\n" in text
-    assert "left out here" in text
+    assert text.count(THINNED) == 1
     assert last_lines(tmp_path / "n1.log", 1) == ["line 4999"]
 
 
-def log_in(run: Path) -> OutputLog:
+def log_in(run: Path, *patterns: str) -> OutputLog:
     (run / "logs").mkdir()
-    return OutputLog(run / "logs/n1.1.log", {}, started_ns=0, now_ns=lambda: 0)
+    return OutputLog(run / "logs/n1.1.log", {}, started_ns=0, now_ns=lambda: 0, patterns=patterns)
 
 
 @pytest.mark.sampled
@@ -75,8 +76,9 @@ def test_each_line_keeps_its_process_through_mixed_writes_and_truncation(
     is_truncated = seed % 2
     if is_truncated:
         monkeypatch.setattr(output, "FIRST_BYTES", draw.randrange(300, 400))
-        monkeypatch.setattr(output, "LAST_BYTES", 500)
-    kept = log_in(tmp_path)
+        monkeypatch.setattr(output, "LAST_BYTES", 100)
+        monkeypatch.setattr(needed_lines, "CONTEXT_BYTES", 20)
+    kept = log_in(tmp_path, "I am 8")
     unwritten = {pid: b"I am %d\n" % pid * 200 for pid in (7, 8, 9)}
     for step in range(120):
         pid = draw.choice(list(unwritten))
@@ -89,7 +91,54 @@ def test_each_line_keeps_its_process_through_mixed_writes_and_truncation(
     kept.close()
     logs = Logs(tmp_path)
     assert {(line.pid, line.text) for line, _ in logs.search("")} == {(pid, f"I am {pid}") for pid in unwritten}
-    assert logs.unreadable("I am") == is_truncated
+    assert logs.files[0].is_thinned == is_truncated
+
+
+@pytest.fixture
+def small_limits(monkeypatch) -> None:
+    monkeypatch.setattr(output, "FIRST_BYTES", 1000)
+    monkeypatch.setattr(output, "LAST_BYTES", 1000)
+    monkeypatch.setattr(needed_lines, "CONTEXT_BYTES", 200)
+
+
+@pytest.mark.usefixtures("small_limits")
+@pytest.mark.parametrize("seed", range(20))
+def test_long_log_keeps_each_needed_line_and_both_ends(tmp_path: Path, seed: int) -> None:
+    draw = random.Random(seed)
+    printed = [f"debug {number} " + "x" * draw.randrange(20) for number in range(3000)]
+    needed = {*range(15), *range(len(printed) - 15, len(printed))}
+    for number in draw.sample(range(10, 2990), 30):
+        text = draw.choice(
+            ["learned {}", "\x1b[1mlearned\x1b[0m {}\r", "learned   {}", "antithesis_assert {}", "panic: {}"]
+        )
+        printed[number] = text.format(number)
+        needed.update(range(number - 4, number + 5) if "panic" in text else [number])
+    kept = log_in(tmp_path, r"^learned (?P<instance>\d+)$")
+    data = "".join(f"{line}\n" for line in printed).encode()
+    while data:
+        size = draw.choice([7, 100, 5000])
+        kept.take(data[:size])
+        data = data[size:]
+    kept.close()
+    [file] = Logs(tmp_path).files
+    numbers = [int(line.text.split()[1]) for line in file.lines]
+    assert numbers == sorted(set(numbers))
+    assert needed <= set(numbers)
+    assert len(numbers) < 500
+    assert (file.is_thinned, file.is_truncated) == (True, False)
+
+
+@pytest.mark.usefixtures("small_limits")
+def test_too_many_needed_lines_are_reported_as_lost(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(output, "MIDDLE_BYTES", 5000)
+    kept = log_in(tmp_path, "learned")
+    for number in range(5000):
+        kept.take(b"learned %d\n" % number, pid=1 + number % 2)
+    kept.close()
+    logs = Logs(tmp_path)
+    assert logs.unreadable("learned") == 1
+    assert len(logs.files[0].text) < 9000
+    assert all(line.pid == 1 + int(line.text.split()[1]) % 2 for line in logs.lines)
 
 
 def test_load_start_marker_is_logged_but_excluded_from_the_last_output(tmp_path: Path) -> None:

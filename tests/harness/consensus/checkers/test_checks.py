@@ -11,6 +11,7 @@ from harness.consensus.history import history_of
 from harness.consensus.system import Declaration
 from harness.findings.symptoms import failures_in
 from harness.record.file_operations import FileOperation, write_file_operations
+from harness.record.log_lines import LEFT_OUT, THINNED
 from harness.record.results import Verdict
 from harness.record.rows import FaultEvent, RecordedRun
 from harness.record.store import write_rows
@@ -173,6 +174,16 @@ def lag(record):
     record.decide(1, 0, "x")
     record.decide(2, 1, "y", ("n1", "n2"))
     record.decide(6, 2, "z", ("n1", "n2"))
+
+
+@pytest.mark.parametrize(
+    ("marker", "expected"), [(THINNED, "catch-up/learner-behind"), (LEFT_OUT, Verdict.INCONCLUSIVE)]
+)
+def test_no_violation_rests_on_lines_that_were_lost(record, marker, expected):
+    lag(record)
+    with (record.directory / "logs/n3.1.log").open("a") as log:
+        log.write(f"\n{marker}\n")
+    assert record.outcome("catch-up") == expected
 
 
 def test_learner_must_catch_up_only_while_it_lives(record):
