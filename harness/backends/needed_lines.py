@@ -9,11 +9,11 @@ from collections.abc import Iterable, Sequence
 from itertools import accumulate
 
 from harness.checkers.blackbox.runtime_errors import starts_report
+from harness.plugins.registry import plugin_of
 from harness.record import assertions
 from harness.record.line_matches import allowing_padding
 from harness.record.log_lines import ABRIDGED, LOAD_BEGINS, STAMP, searchable_lines
 from harness.systems.loading.declared import declared_by
-from harness.systems.loading.hooks import plugin_of
 from harness.systems.system import System
 
 CONTEXT_BYTES = 128 << 10

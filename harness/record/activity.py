@@ -28,7 +28,7 @@ class Act(IntEnum):
     WAKE = 4
     """It has woken another thread, as a put into a queue in memory does."""
     STORE = 5
-    """A write to any other file."""
+    """A write to any other file. While a node has a writable mapping, one is assumed after each input."""
     SYNC = 6
     """A sync has begun, or the sync of a write with O_DSYNC."""
     WAIT = 7
@@ -52,7 +52,7 @@ class Activity(NamedTuple):
     node: int
     pid: int
     thread: int
-    """0 if the whole process or node is meant."""
+    """0 if the whole process or node is meant. Negative for asynchronous I/O, and for writes through a mapping."""
     act: int
 
 

@@ -97,7 +97,7 @@ def _remarks(case: Case) -> Iterable[str]:
     yield from note(case, "client_remarks").get("remarks", ())
     for row in notes(case, "flood"):
         kept = row.evidence["first_bytes"] >> 20
-        yield f"{', '.join(row.targets)} printed more than {kept} MB: the middle of a long log keeps only the lines that are checked"
+        yield f"{', '.join(row.targets)} printed more than {kept} MB: unchecked lines may have been dropped"
     disks = note(case, "disks")
     if disks and not any(disk["writes"] or disk["writes_elsewhere"] for disk in disks.values()):
         yield "no node has written to its folder: the data is in memory only"

@@ -157,8 +157,15 @@ class Gaps:
         witnesses = {agent for (agent, _), (lowest, highest) in spans if lowest <= gap.before and highest >= gap.after}
         if not self._record.declared.skips_instances:
             return bool(witnesses)
+        nodes = set(self._record.learners.values())
+        return bool(witnesses) and not any(self._has_crashed_at(gap, node) for node in nodes)
+
+    def _has_crashed_at(self, gap: Gap, node: str) -> bool:
+        """Whether it crashed after the gap had opened, and before it printed an instance beyond it."""
         opened_ns = min(self._firsts[gap.before].time_ns, gap.successor.time_ns)
-        return bool(witnesses) and all(crash_ns < opened_ns for crash_ns in self._crashes_ns)
+        beyond = (step for step in self._record.decisions if step.line.node == node and int(step.instance) >= gap.after)
+        passed_ns = next((step.time_ns for step in beyond), math.inf)
+        return any(opened_ns <= crash_ns <= passed_ns for crash_ns in crash_times(self._case, node, ()))
 
     @cached_property
     def _spans(self) -> dict[tuple[str, int], tuple[int, int]]:
@@ -167,11 +174,6 @@ class Gaps:
         for step in self._record.decisions:
             numbers[step.agent, step.line.incarnation].append(int(step.instance))
         return {key: (min(own), max(own)) for key, own in numbers.items()}
-
-    @cached_property
-    def _crashes_ns(self) -> list[int]:
-        nodes = set(self._record.learners.values())
-        return [time_ns for node in nodes for time_ns in crash_times(self._case, node, ())]
 
 
 def _is_number(instance: str) -> bool:

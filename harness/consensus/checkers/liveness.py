@@ -471,7 +471,7 @@ def _result(case: Case, liveness: Liveness, name: str, about: str, summary: str,
                 "set recovery_s to the time that they may take"
             )
         return CheckResult(name, Verdict.INCONCLUSIVE, why, about=about)
-    if violations and (excuse := _caused_by_harness(case)):
+    if violations and (excuse := _caused_by_harness(case, overdue, earlier)):
         return CheckResult(name, Verdict.INCONCLUSIVE, excuse.example, about=about, excused=(excuse,))
     has_gap = any(violation.rule == GAP_RULE for violation in violations)
     excused = liveness.gap_excuses() if name == CATCH_UP and not has_gap else []
@@ -488,5 +488,9 @@ def _with_advice(liveness: Liveness, check: str, violations: Iterable[Violation]
     return advised
 
 
-def _caused_by_harness(case: Case) -> Excuse | None:
+def _caused_by_harness(case: Case, overdue: Sequence[Debt], earlier: Sequence[Violation]) -> Excuse | None:
+    """Neither later damage nor a starved final wait explains an earlier stall or an exit."""
+    lasting = [*earlier, *(debt.violation for debt in overdue if not debt.can_be_paid)]
+    if lasting:
+        return recovery.excuse_for_damage(case, min(violation.time_ns for violation in lasting))
     return recovery.excuse_for_damage(case, case.ended_ns) or next(iter(recovery.starvation(case)), None)

@@ -144,6 +144,11 @@ def _start(thread: Thread, context: Context, address: int) -> None:
     eventfd = thread.process.borrow(request.eventfd) if request.flags & _NOTIFY_EVENTFD else None
     steps = _execute(thread, request, file if isinstance(file, DiskFile) else None, own_fd)
     context.in_flight += 1
+    activity = None if request.operation in (READ, READ_VECTOR) else machine.scheduler.activity
+    if activity is not None:
+        stores = request.operation in (WRITE, WRITE_VECTOR)
+        flags = fcntl.fcntl(own_fd, fcntl.F_GETFL) | sync_flags(request.rw_flags)
+        activity.request_begins(thread.process, stores=stores, syncs=not stores or bool(flags & os.O_DSYNC))
 
     def advance() -> None:
         """Run the request to its next delay, or to its end."""
@@ -161,6 +166,8 @@ def _start(thread: Thread, context: Context, address: int) -> None:
 
     def complete(result: int) -> None:
         context.in_flight -= 1
+        if activity is not None:
+            activity.request_ends(thread.process)
         context.events.append(_EVENT.pack(request.data, address, result))
         for waiter in context.waiters:
             machine.scheduler.wake(waiter)

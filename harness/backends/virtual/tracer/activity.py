@@ -1,9 +1,9 @@
 """Records the file of ``harness/record/activity.py``. It only looks at the tracer's state, so a run is the same without it."""
 
+from collections import Counter
 from pathlib import Path
 
 from harness.backends.virtual.calls import futexes
-from harness.backends.virtual.disk.node_disk import DiskFile
 from harness.backends.virtual.kernel.descriptors import PlainFile, Result
 from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.streams import KernelSocket, Stream
@@ -18,7 +18,9 @@ def _numbers(names: str) -> frozenset[int]:
     return frozenset(NUMBERS[name] for name in names.split())
 
 
-_WRITES = _numbers("write writev pwrite64 pwritev pwritev2 sendto sendmsg sendmmsg sendfile")
+_WRITES = _numbers("write writev pwrite64 pwritev pwritev2 sendto sendmsg sendmmsg sendfile vmsplice")
+_COPIES = _numbers("splice copy_file_range")
+"""Their source is the first argument, and their target the third."""
 _READS = _numbers("read readv recvfrom recvmsg recvmmsg")
 _SYNCS = _numbers("fsync fdatasync sync syncfs msync")
 _SLEEPS = _numbers("nanosleep clock_nanosleep")
@@ -39,8 +41,8 @@ class ActivityRecorder:
         """The threads that have printed or received -> what they did last."""
         self._selected: dict[Thread, int] = {}
         """The threads that are in ``select`` -> its number of descriptors."""
-        self._syncing: set[Thread] = set()
-        """The threads that are in a write with O_DSYNC."""
+        self._requests: Counter[Process] = Counter()
+        """The asynchronous writes and syncs that are under way."""
         self._active: set[Process] = set()
         self._active_nodes: set[Machine] = set()
         """These have done something since their last rest."""
@@ -58,33 +60,54 @@ class ActivityRecorder:
         elif thread.syscall in _SYNCS:
             self._add(thread, Act.SYNC)
 
-    def call_returns(self, thread: Thread, first_argument: int, second_argument: int, result: Result) -> None:
+    def call_returns(self, thread: Thread, first: int, second: int, third: int, result: Result) -> None:
         number = thread.syscall
-        if thread in self._syncing:
-            self._syncing.remove(thread)
-            return
         if type(result) is int and result <= 0:
             return
         if number in _WRITES:
-            self._wrote(thread, signed(first_argument))
+            self._wrote(thread, signed(first))
         elif number in _READS:
-            file = thread.process.files.get(signed(first_argument))
-            if isinstance(file, InetSocket) or type(file) in _LOCAL_CHANNELS:
-                self._add(thread, Act.RECEIVE)
+            self._read(thread, signed(first))
+        elif number in _COPIES:
+            self._read(thread, signed(first))
+            self._wrote(thread, signed(third))
         elif number == _FUTEX:
-            if second_argument & futexes.COMMAND_MASK in _WAKES and has_woken_receiver(thread):
+            if second & futexes.COMMAND_MASK in _WAKES and has_woken_receiver(thread):
                 self._add(thread, Act.WAKE)
         elif number in _EPOLL_WAITS and thread.process.shortcuts:  # the read that follows may bypass the tracer
-            self._add(thread, Act.RECEIVE)
+            self._received(thread)
 
-    def write_syncs(self, thread: Thread) -> None:
-        """A write with O_DSYNC has stored its data, and may never return."""
+    def stored(self, thread: Thread, *, syncs: bool) -> None:
         self._add(thread, Act.STORE)
-        self._add(thread, Act.SYNC)
-        self._syncing.add(thread)
+        if syncs:
+            self._add(thread, Act.SYNC)
+
+    def request_begins(self, process: Process, *, stores: bool, syncs: bool) -> None:
+        self._requests[process] += 1
+        if stores:
+            self._add_in_background(process, Act.STORE)
+        if syncs:
+            self._add_in_background(process, Act.SYNC)
+
+    def request_ends(self, process: Process) -> None:
+        self._requests[process] -= 1
+        if process in self._active:
+            self._may_rest[process] = None
 
     def sent(self, thread: Thread) -> None:
         self._add(thread, Act.SEND)
+
+    def _read(self, thread: Thread, fd: int) -> None:
+        file = thread.process.files.get(fd)
+        if isinstance(file, InetSocket) or type(file) in _LOCAL_CHANNELS:
+            self._received(thread)
+
+    def _received(self, thread: Thread) -> None:
+        """A write through a mapping makes no call, so each input may be followed by one."""
+        self._add(thread, Act.RECEIVE)
+        disk = thread.machine.disk
+        if disk is not None and disk.mappings.copies:
+            self._add_in_background(thread.process, Act.STORE)
 
     def _wrote(self, thread: Thread, fd: int) -> None:
         file = thread.process.files.get(fd)
@@ -92,7 +115,7 @@ class ActivityRecorder:
             self._add(thread, Act.SEND)
         elif type(file) in _LOCAL_CHANNELS:
             self._add(thread, Act.PASS)
-        elif isinstance(file, DiskFile | PlainFile) and file.log_tap is None:
+        elif isinstance(file, PlainFile) and file.log_tap is None:  # the disk reports the writes to its own files
             self._add(thread, Act.STORE)
 
     def waits(self, thread: Thread) -> None:
@@ -116,12 +139,12 @@ class ActivityRecorder:
         if not self._may_rest:
             return
         for process in self._may_rest:
-            if process in self._active and _is_at_rest(process):
+            if process in self._active and self._is_at_rest(process):
                 self._active.remove(process)
                 self._write(process, _WHOLE_PROCESS, Act.REST)
         for process in self._may_rest:
             machine = process.machine
-            if machine in self._active_nodes and process.threads and all(map(_is_at_rest, machine.processes)):
+            if machine in self._active_nodes and process.threads and all(map(self._is_at_rest, machine.processes)):
                 self._active_nodes.remove(machine)
                 self._write(process, _WHOLE_PROCESS, Act.NODE_REST)
         self._may_rest.clear()
@@ -146,6 +169,16 @@ class ActivityRecorder:
             self._active_nodes.add(thread.machine)
         self._write(process, thread.tid, act)
 
+    def _add_in_background(self, process: Process, act: Act) -> None:
+        """The checks then treat it like the work of a pool of threads, whose steps overlap."""
+        if process.machine.is_node and not process.from_hook:
+            self._active.add(process)
+            self._active_nodes.add(process.machine)
+            self._write(process, -process.pid, act)
+
+    def _is_at_rest(self, process: Process) -> bool:
+        return not self._requests[process] and all(map(_is_idle, process.threads))
+
     def _write(self, process: Process, tid: int, act: Act) -> None:
         machine = process.machine
         self._last_rows[process] = (tid, act)
@@ -154,7 +187,3 @@ class ActivityRecorder:
 
 def _is_idle(thread: Thread) -> bool:
     return thread.waits and not thread.is_delayed and thread.syscall not in _WRITES
-
-
-def _is_at_rest(process: Process) -> bool:
-    return all(map(_is_idle, process.threads))

@@ -237,7 +237,7 @@ class ThreadRunner:
 
             # Record it.
             if activity is not None:
-                activity.call_returns(thread, a, b, result)
+                activity.call_returns(thread, a, b, c, result)
             if machine.observer is not None:
                 machine.observer.call_returns(thread, (a, b, c, d, e, f), result)
             if supervisor.print_call is not None:

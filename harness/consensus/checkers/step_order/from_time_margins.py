@@ -1,7 +1,7 @@
 """The uncertainty about a run whose order was not observed, such as one in real time.
 
-Each line may be a *margin* of running time apart from its step. An agent's own lines are in order, unless it has a disk
-and they are so close that their syncs may have overlapped.
+Each line may be a *margin* of running time apart from its step. An agent's own lines are in order, unless they are so
+close that their steps may have overlapped.
 """
 
 import math
@@ -36,7 +36,6 @@ class MarginUncertainty(Uncertainty):
         """Only for the agents that have come back. The others cannot act as if they had forgotten a step."""
         self._gaps: dict[str, list[Gap]] = {}
         stores_ns = _store_times(case) if (case.run.directory / FILE).exists() else None
-        self._has_disk = bool(self._record.declared.restarts) if stores_ns is None else any(stores_ns.values())
         first_step_ns = min((step.time_ns for step in steps), default=0)
         for agent, node in agents.items():
             lines = [step.line for step in steps if step.agent == agent]
@@ -62,7 +61,7 @@ class MarginUncertainty(Uncertainty):
     def precedes(self, first: Step, second: Step) -> bool:
         if not super().precedes(first, second):
             return False
-        if not self._has_disk or first.line.incarnation != second.line.incarnation:
+        if first.line.incarnation != second.line.incarnation:
             return True
         return first.time_ns < self._ran_since_ns(second.line.node, second.time_ns, OVERLAP_NS)
 

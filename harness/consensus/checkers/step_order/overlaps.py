@@ -30,7 +30,9 @@ _FIRST_ACTS = (Act.RECEIVE, Act.PASS, *DISK)
 class Overlaps:
     """The agents run the same code, so the habits of each count for all."""
 
-    def __init__(self, timelines: Timelines, printers: Printers) -> None:
+    def __init__(self, timelines: Timelines, printers: Printers, *, recovers: bool) -> None:
+        """``recovers``: whether the agents are declared to survive a restart, so that they must store somewhere."""
+        self._recovers = recovers
         self._timelines = timelines
         self._printers = printers
 
@@ -42,7 +44,8 @@ class Overlaps:
         if thread is self._timelines.thread_at(earlier):
             if self._prints_as_it_goes(printer, later):
                 return True
-            if self._is_straight(later) and not self._defers_votes and thread.has(_RECEIVE, earlier, later):
+            is_direct = self._is_straight(later) or not _stores_after_input(thread.process.life)
+            if is_direct and not self._defers_votes and thread.has(_RECEIVE, earlier, later):
                 return True
         return earlier < self._rest_before_request(later)
 
@@ -65,7 +68,8 @@ class Overlaps:
         thread = self._timelines.thread_at(later)
         life = thread.process.life
         has_one_queue = thread is self._timelines.thread_at(earlier)
-        if has_one_queue and (self._works_one_by_one or not _stores_after_input(life)):
+        works_one_by_one = self._works_one_by_one if _stores_after_input(life) else not self._recovers
+        if has_one_queue and works_one_by_one:
             return True
         return earlier < self._finished(life, drained, self._longest_timer_of_nodes_ns)
 
@@ -88,12 +92,12 @@ class Overlaps:
     # -- one line
 
     def _prints_as_it_goes(self, printer: Printer, write: int) -> bool:
-        """Without a disk, nothing comes between a step and its line. Nor in a thread that is an agent of its own."""
+        """Nothing comes between a step and its line in a thread that is an agent of its own."""
         thread = self._timelines.thread_at(write)
         process = thread.process
         if not process.has(_RECEIVE):
             return thread.has((Act.SYNC,), printer.writes[0]) or not process.has((Act.SYNC,), printer.writes[0])
-        return not _stores_after_input(process.life) or (printer.is_thread and thread in process.storers)
+        return printer.is_thread and (thread in process.storers or not _stores_after_input(process.life))
 
     def _work_begins(self, write: int) -> int:
         """The line, or the disk work that its thread has done for it."""

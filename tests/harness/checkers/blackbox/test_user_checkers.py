@@ -5,6 +5,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from harness.record.log_lines import LEFT_OUT, THINNED
 from harness.record.results import Verdict
 from harness.systems.loading.find import SystemMistake
 from tests.harness.checkers.blackbox.recordings import Run
@@ -99,3 +100,18 @@ def test_crash_after_a_violation_is_reported_too(tmp_path: Path) -> None:
     (crash,) = (check for check in results.checks if check.verdict is Verdict.ERROR)
     assert "KeyError" in crash.summary
     assert results.verdict is Verdict.FAIL
+
+
+@pytest.mark.parametrize(
+    ("marker", "log_events", "verdict"),
+    [
+        (THINNED, {}, Verdict.INCONCLUSIVE),
+        (THINNED, {"ready": "is ready"}, Verdict.FAIL),
+        (LEFT_OUT, {"ready": "is ready"}, Verdict.INCONCLUSIVE),
+    ],
+)
+def test_checker_cannot_fail_on_lines_that_were_dropped(tmp_path: Path, marker, log_events, verdict) -> None:
+    checker = "def starts(run):\n    assert run.grep('is ready')"
+    run = Run(tmp_path, f"checkers = [starts]; log_events = {log_events}", checker)
+    run.log(1, "n1", "starting", end=f"\n\n{marker}\n")
+    assert run.check("starts").verdict is verdict

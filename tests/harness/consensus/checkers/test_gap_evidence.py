@@ -153,7 +153,8 @@ def test_one_learner_must_have_printed_both_sides_of_the_gap(record, skips_insta
 
 @pytest.mark.parametrize("learned_s", [{0: 6, 2: 7}, {2: 6, 0: 7}])
 @pytest.mark.parametrize(
-    ("skips_instances", "crashes_s", "is_suspect"), [(False, [6.5], True), (True, [5.9], True), (True, [5.9, 6], False)]
+    ("skips_instances", "crashes_s", "is_suspect"),
+    [(False, [6.5], True), (True, [5.9], True), (True, [5.9, 6], False), (True, [8], True)],
 )
 def test_snapshot_can_hide_only_a_line_that_was_due_at_a_crash(
     record, learned_s, skips_instances, crashes_s, is_suspect

@@ -101,7 +101,7 @@ def test_crash_loses_a_promise_only_before_its_reply(record, before_crash, expec
 @pytest.mark.parametrize(
     ("script", "expected"),
     [
-        ("promised 9, send, accepted 0 5 x, send", "promise/broken"),
+        ("promised 9, send, receive, accepted 0 5 x, send", "promise/broken"),
         ("promised 9, send, 2:accepted 0 5 x, 2:send", [STEP_IN_DOUBT]),
         ("promised 9, send, rest, 2:receive, 2:accepted 0 5 x, 2:send", "promise/broken"),
     ],

@@ -112,8 +112,9 @@ def after_timer(idle_ms, first="receive, store, sync, promise, send"):
     ("script", "is_in_order"),
     [
         # Prompt lines.
-        ("receive, promise, vote, send", True),
-        ("store, receive, promise, vote, send", True),
+        ("receive, promise, vote, send", False),
+        ("receive, promise, send, receive, vote, send", True),
+        ("store, receive, promise, vote, send", False),
         ("receive, store, promise, vote, send", False),
         (f"{STORED}, receive, store, vote, send, wait", True),
         (f"{STORED}, receive, vote, send", True),
