@@ -242,7 +242,7 @@ def test_one_log_is_in_order_without_any_activity(tmp_path, is_real_time):
     record.log(1, "accepted 0 5 x")
     record.log(1, "promised 9")
     assert record.outcome("votes") is Verdict.PASS
-    record.log(1, "accepted 1 5 y")
+    record.log(1.1, "accepted 1 5 y")
     assert record.outcome("votes") == "promise/broken"
 
 

@@ -61,12 +61,12 @@ def test_margin_counts_only_the_time_in_which_the_node_has_run(record, seed):
         ([0.5], False, 1.05, 1, False),
         ([0.5], False, 1.051, 1, True),
         ([0.5], False, 1.01, 2, True),
-        ([], True, 1.01, 1, True),
+        ([], True, 1.01, 1, False),
         (None, True, 1.01, 1, False),
-        (None, False, 1.01, 1, True),
+        (None, False, 1.01, 1, False),
     ],
 )
-def test_close_lines_have_no_order_if_their_syncs_can_overlap(
+def test_close_lines_have_no_order_whether_or_not_a_store_was_seen(
     record, stores_s, restarts, second_s, incarnation, is_in_order
 ):
     record.declared["restarts"] = restarts
