@@ -9,7 +9,7 @@ import sys
 
 STORES = ("write", "io_submit", "mapping", "splice", "sendfile", "copy_file_range")
 WAYS = (*STORES, "splice_to_socket", "nothing")
-IO_SETUP, IO_GETEVENTS, IO_SUBMIT = 206, 208, 209
+IO_SETUP, IO_GETEVENTS, IO_SUBMIT, COPY_FILE_RANGE = 206, 208, 209, 326
 WRITE_REQUEST = 1
 
 
@@ -41,7 +41,7 @@ def serve(way, address):
         "mapping": lambda: mapped.write(b"x"),
         "splice": lambda: os.splice(pipe, file, 1),
         "sendfile": lambda: os.sendfile(file, source, 0, 1),
-        "copy_file_range": lambda: os.copy_file_range(source, file, 1),
+        "copy_file_range": lambda: ctypes.CDLL(None).syscall(COPY_FILE_RANGE, source, None, file, None, 1, 0),
         "splice_to_socket": lambda: os.splice(pipe, stream.fileno(), 1),
         "nothing": lambda: None,
     }
