@@ -70,7 +70,7 @@ def test_all_faults_are_healed_at_the_end() -> None:
     for sender in range(3):
         machine.cut_link(sender, sender + 1)
     machine.advance(250)
-    assert machine.simulation.network.links.by_link
+    assert machine.simulation.cluster.network.links.by_link
     machine.teardown()
-    assert not machine.simulation.network.links.by_link
+    assert not machine.simulation.cluster.network.links.by_link
     assert all(process.up and not process.paused for process in machine.simulation.processes)

@@ -9,7 +9,7 @@ import pytest
 from harness.paxos.backends.simulated.simulation import Simulation
 from harness.stored.plans import load_plan
 from nemesis.faults import Fault, Parameter
-from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, Workload
+from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, Timing, Workload
 from paxos_impl.learner import Learner
 from paxos_impl.messages import Learn
 from paxos_impl.mutants.registry import find, plant
@@ -27,11 +27,12 @@ class LearnsFromNobody(Learner):
 
 
 def simulation(
-    *faults: Fault, heal: str = "majority", deployment: str = "collapsed", parts: Parts = CORRECT
+    *faults: Fault, heal: str = "majority", deployment: str = "collapsed", parts: Parts = CORRECT, adaptive: bool = True
 ) -> Simulation:
     made = Plan(
         seed=3,
         duration_ns=SECOND,
+        timing=Timing(adaptive=adaptive),
         heal=heal,  # type: ignore[arg-type]
         cluster=Cluster(deployment=deployment),  # type: ignore[arg-type]
         workload=Workload(clients=4, rate=50.0),
@@ -113,9 +114,9 @@ def test_heal_completes_when_delayed_messages_have_arrived() -> None:
 @pytest.mark.slow
 def test_leader_that_receives_nothing_but_keeps_leading_is_detected() -> None:
     mutant = plant(find("E20"))
-    rules = {one.rule for one in simulation(DEAF_LEADER, parts=mutant).run().violations}
+    rules = {one.rule for one in simulation(DEAF_LEADER, parts=mutant, adaptive=False).run().violations}
     assert "liveness/no-progress" in rules
-    assert simulation(DEAF_LEADER, heal="all", parts=mutant).run().violations == []
+    assert simulation(DEAF_LEADER, heal="all", parts=mutant, adaptive=False).run().violations == []
 
 
 @pytest.mark.slow

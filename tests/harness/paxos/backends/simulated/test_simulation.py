@@ -13,7 +13,7 @@ from harness.paxos.backends.simulated.process import SimulatedProcess
 from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation, simulate
 from harness.paxos.simulated_run import write_simulated_run
 from nemesis.faults import Fault
-from nemesis.plan import MILLISECOND, Cluster, Costs, Deployment, Disk, Limits, Plan, Workload
+from nemesis.plan import MILLISECOND, Cluster, Costs, Deployment, Disk, Limits, Plan, Timing, Workload
 from nemesis.strategies import generate
 
 CLASSIC = Cluster("classic", proposers=2, acceptors=3, learners=2)
@@ -264,7 +264,9 @@ def test_trigger_never_nests_two_steps_of_one_agent(kind: str) -> None:
         )
         for number in range(1, 40)
     )
-    simulation = Simulation(msgspec.structs.replace(BASE, faults=jumps, final_power_cut=False))
+    simulation = Simulation(
+        msgspec.structs.replace(BASE, faults=jumps, final_power_cut=False, timing=Timing(adaptive=False))
+    )
     nested = nested_steps(simulation.cluster)
     assert simulation.run().violations == []
     assert nested == []

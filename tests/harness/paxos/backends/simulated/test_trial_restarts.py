@@ -12,7 +12,7 @@ from harness.failures.reproducing.shrinking.shrinker import shrink
 from harness.paxos.backends.lockstep.simulation import run_in_lockstep
 from harness.paxos.backends.simulated.simulation import Simulation, simulate
 from nemesis.faults import Fault
-from nemesis.plan import MILLISECOND, Limits, Plan, Plant, Workload
+from nemesis.plan import MILLISECOND, Limits, Plan, Plant, Timing, Workload
 from nemesis.strategies import generate
 from paxos_impl.mutants.registry import find, hash_of
 
@@ -74,7 +74,7 @@ def test_lockstep_backend_checks_recovery_at_the_same_points_as_the_simulator(
 
 @pytest.mark.slow
 def test_failed_trial_restart_fires_the_would_forget_trigger() -> None:
-    plan = with_bug(msgspec.structs.replace(BASE, final_power_cut=False), "S24")
+    plan = with_bug(msgspec.structs.replace(BASE, final_power_cut=False, timing=Timing(adaptive=False)), "S24")
     assert any(row.fault == 0 and row.edge == "begin" for row in simulate(plan).faults)
 
 
