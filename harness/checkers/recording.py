@@ -16,6 +16,8 @@ from harness.checkers.linearizability.history import freeze, show_value
 from harness.record.log_lines import LogLine
 from harness.record.results import Coverage, Violation
 from harness.record.rows import FaultEvent, client_name, joint_evidence, with_final_restart
+from harness.text.lists import joined
+from harness.text.times import instant
 from harness.workloads.specified import calls
 from nemesis.faults.evidence import took_effect
 from nemesis.triggers.single_call import CALL
@@ -23,18 +25,6 @@ from nemesis.wording.injected_faults import processes_of, silences_connections, 
 
 MAX_QUOTED_CHARACTERS = 300
 """The most characters of a log line or an operation that a violation quotes."""
-
-
-def seconds(time_ns: int) -> str:
-    """A time on the run's clock, as logs and reports print it."""
-    return f"{time_ns / 1e9:.3f} s"
-
-
-def listed(names: Sequence[str], conjunction: str = "and") -> str:
-    """``n1``, ``n1 and n2``, ``n1, n2 and n3``."""
-    if len(names) < 2:
-        return "".join(names)
-    return f"{', '.join(names[:-1])} {conjunction} {names[-1]}"
 
 
 def shortened(text: str, limit: int = MAX_QUOTED_CHARACTERS) -> str:
@@ -149,11 +139,11 @@ class InjectedFault(msgspec.Struct, frozen=True):
 
     def __str__(self) -> str:
         """``n1 was killed``, ``all nodes lost power``, ``n1 was partitioned from n2 and n3``."""
-        who = "all nodes" if self.everywhere else listed(self.nodes)
+        who = "all nodes" if self.everywhere else joined(self.nodes)
         if len(self.groups) > 1:
             small, *others = sorted(self.groups, key=len)
-            rest = listed([node for group in others for node in group])
-            return f"{listed(small)} {'was' if len(small) == 1 else 'were'} partitioned from {rest}"
+            rest = joined([node for group in others for node in group])
+            return f"{joined(small)} {'was' if len(small) == 1 else 'were'} partitioned from {rest}"
         if self.kind == "partition":
             links = f"the links of {who}" if who else "some links"
             return f"{links} were partly cut"
@@ -282,7 +272,7 @@ class Recording:
     @cached_property
     def leaders(self) -> list[tuple[int, str]]:
         """(time, node) whenever ``System.leader`` named another node. It is polled, so the times are a little late."""
-        named = [(time_ns, listed(row.targets)) for time_ns, row in self._notes("leader") if row.targets]
+        named = [(time_ns, joined(row.targets)) for time_ns, row in self._notes("leader") if row.targets]
         return [next(same) for _, same in groupby(named, key=lambda entry: entry[1])]
 
     def leader_at(self, time_ns: int) -> str | None:
@@ -331,7 +321,7 @@ def event_of(evidence: Evidence) -> dict[str, Any]:
     """An entry of ``Violation.events``."""
     event: dict[str, Any] = {"time_ns": evidence.time_ns}
     if isinstance(evidence, InjectedFault):
-        text = f"{evidence} (until {seconds(evidence.end_ns)})"
+        text = f"{evidence} (until {instant(evidence.end_ns)})"
         return event | {"kind": "fault", "node": "", "text": text, "fault": evidence.index}
     if isinstance(evidence, LogLine):
         return event | {"kind": "log", "node": evidence.node, "text": shortened(evidence.text)}

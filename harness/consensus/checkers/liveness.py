@@ -26,7 +26,7 @@ from harness.checkers.blackbox import recovery
 from harness.checkers.blackbox.facts import note
 from harness.checkers.blackbox.stalled_majority import stalls
 from harness.checkers.case import Case, conclude
-from harness.checkers.recording import InjectedFault, Recording, listed, seconds
+from harness.checkers.recording import InjectedFault, Recording
 from harness.consensus.checkers import missing_decisions
 from harness.consensus.checkers.agreement import no_match
 from harness.consensus.checkers.crashed_agents import (
@@ -49,6 +49,8 @@ from harness.consensus.checkers.quiet_periods import (
 from harness.consensus.system import CATCH_UP, GAPS, PROGRESS, probe_interval_s
 from harness.record.excuses import UNLEARNED_INSTANCE, Excuse
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
+from harness.text.lists import joined
+from harness.text.times import instant, planned_span
 from nemesis.faults import Trait, has_trait
 from nemesis.plan import SECOND, Plan
 
@@ -246,7 +248,7 @@ class Liveness:
     def _early_exit(self, node: str) -> Debt:
         """The others get the recovery time to end too, as they do in a program that runs for a fixed time."""
         exit_ns = finish_times(self._case, node)[-1]
-        text = f"{node} exited with code 0 at {seconds(exit_ns)}, although it had more values to learn"
+        text = f"{node} exited with code 0 at {instant(exit_ns)}, although it had more values to learn"
         violation = self._run.violation(text, rule=BEHIND_RULE, anomaly="Learner left behind")
         violation = replace(violation, time_ns=self._case.started_ns + exit_ns, agents=(node,))
         return Debt(violation, max(exit_ns, self._healed_ns), can_be_paid=False)
@@ -280,8 +282,8 @@ class Liveness:
             return None
         first = news[0]
         text = (
-            f"{learner} learned no new value after the faults had ended at {seconds(self._healed_ns)}, "
-            f"although {first.agent} learned {quoted(first.value)} at {seconds(first.time_ns)}"
+            f"{learner} learned no new value after the faults had ended at {instant(self._healed_ns)}, "
+            f"although {first.agent} learned {quoted(first.value)} at {instant(first.time_ns)}"
         )
         violation = self._run.violation(text, first.line, rule=BEHIND_RULE, anomaly="Learner left behind")
         since_ns = self._last_payment_ns(learner, first.time_ns)
@@ -385,15 +387,15 @@ class Liveness:
             return
         since_ns = self._last_progress_ns()
         text = (
-            f"no submitted value was learned for {self._case.plan.settle_ns / 1e9:g} s, although the faults had ended "
-            f"at {seconds(self._healed_ns)}"
+            f"no submitted value was learned for {planned_span(self._case.plan.settle_ns)}, although the faults had ended "
+            f"at {instant(self._healed_ns)}"
         )
         if self.late_requests:
             text += f" and {len(self.late_requests)} more values were submitted"
         if instances := list(self.record.values.first):
             text += f"; the last instance that a learner printed was {instances[-1]}"
         if down:
-            text += f"; only {listed(down)} stayed down"
+            text += f"; only {joined(down)} stayed down"
         if any(killed_children(self._case, node) for node in self._alive):
             text += f"; an acceptor was killed, and {QUEUE_LOCK}"
         violation = self._run.violation(text, rule=STALLED_RULE, anomaly="No progress")
@@ -436,7 +438,7 @@ def check_catch_up(case: Case) -> CheckResult:
         why = "the program makes its own values; to see whether a learner learns a new one, set `submitted`"
     coverage = Coverage(len(proven), len(record.learners), "learners", why=why, optional=True)
     outcome = "learned the value" if record.declared.single_decree else "caught up"
-    return _result(case, liveness, CATCH_UP, ABOUT_CATCH_UP, f"{listed(proven)} {outcome}", coverage)
+    return _result(case, liveness, CATCH_UP, ABOUT_CATCH_UP, f"{joined(proven)} {outcome}", coverage)
 
 
 def _result(case: Case, liveness: Liveness, name: str, about: str, summary: str, coverage: Coverage) -> CheckResult:
@@ -450,10 +452,10 @@ def _result(case: Case, liveness: Liveness, name: str, about: str, summary: str,
     if not earlier and (why := liveness.why_not_demanded(name)):
         return CheckResult(name, Verdict.PASS, why, about=about, coverage=Coverage(0, 0, coverage.unit, why=why))
     debts = liveness.debts(name)
-    advice = f". If the program retries less often than every {case.plan.settle_ns / 1e9:g} s, raise recovery_s"
+    advice = f". If the program retries less often than every {planned_span(case.plan.settle_ns)}, raise recovery_s"
     if restarted := liveness.quorum_restarted():
         advice = (
-            f". {listed(restarted)} have all restarted; if they recover from their peers, set max_down to how many may "
+            f". {joined(restarted)} have all restarted; if they recover from their peers, set max_down to how many may "
             f"be down or recovering at once{advice}"
         )
     overdue = [debt for debt in debts if liveness.is_overdue(debt)]
@@ -467,7 +469,7 @@ def _result(case: Case, liveness: Liveness, name: str, about: str, summary: str,
         why = "the agents were still working off a backlog when the run ended; lower max_rate, or raise recovery_s"
         if waited_ns := note(case, TOO_COSTLY_NOTE).get("waited_ns"):
             why = (
-                f"the agents had not recovered after {seconds(waited_ns)}, and a longer wait costs too much to simulate; "
+                f"the agents had not recovered after {instant(waited_ns)}, and a longer wait costs too much to simulate; "
                 "set recovery_s to the time that they may take"
             )
         return CheckResult(name, Verdict.INCONCLUSIVE, why, about=about)
