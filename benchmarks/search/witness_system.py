@@ -26,7 +26,7 @@ def keep_record(run: Recording) -> None:
         file.write_text(json.dumps(record))
 
 
-class WitnessedRaft(raft_kv.RaftKv):  # type: ignore[misc]
+class WitnessedRaft(raft_kv.RaftKv):
     name = "witnessed_raft"
     checkers: ClassVar = [keep_record]
 
