@@ -13,9 +13,11 @@ from harness.checkers.linearizability.specified import verdicts
 from harness.checkers.linearizability.specified.diagnosis.timeline import Fault, Violation
 from harness.checkers.linearizability.specified.invariants import Broken, HistoryInvariants, first_broken
 from harness.checkers.linearizability.specified.invocations import Invocation, by_object
+from harness.checkers.linearizability.specified.listing_proof import refuted_read
 from harness.checkers.linearizability.specified.proof import decide
 from harness.checkers.linearizability.specified.repairs import DeadEnd, Step
 from harness.checkers.linearizability.specified.runner import Runner
+from harness.checkers.linearizability.specified.suggested_order import suggested_orders
 from harness.checkers.linearizability.specified.witness import Witness
 from harness.errors import UserError
 from harness.workloads.equality.states import fingerprint
@@ -145,14 +147,18 @@ class SpecifiedModel(Model):
     def _check_object(self, key: str | None, runner: Runner, efforts: Sequence[tuple[int, int]]) -> Result | None:
         """None if the calls of this object are legal."""
         queries = set(self._queries)
-        witness = Witness(runner, queries)
+        witnesses = _started_witnesses(runner, queries)
         scale = max(1, len(runner.invocations) // CALLS_PER_REPAIR_EFFORT)
         for repair_work, proof_work in efforts:
-            if witness.search(scale * repair_work):
-                return self._confirm(key, runner, list(witness.order()), efforts)
+            for witness in witnesses:
+                if witness.search(scale * repair_work):
+                    return self._confirm(key, runner, list(witness.order()), efforts)
+            witness = max(witnesses, key=lambda one: one.progress)
             self._find_changes(runner, runner.invocations)
             if self._queries != queries:
                 return self._check_object(key, runner, efforts)
+            if (repair_work, proof_work) == efforts[0] and (read := refuted_read(runner)):
+                return self._illegal(key, runner, witness, read.op)
             decided = decide(runner, set(queries), proof_work)
             if decided.legal:
                 why = f"did not run for the key {key}, whose order of calls was too hard to find"
@@ -237,6 +243,20 @@ class SpecifiedModel(Model):
             if position in positions and (broken := first_broken(description, description.state_invariants, instance)):
                 return position, broken
         return None
+
+
+def _started_witnesses(runner: Runner, queries: set[str]) -> list[Witness]:
+    """The searches to continue: from the order of the answers, and first from a suggested one if that gets further."""
+    by_answers = Witness(runner, queries)
+    if by_answers.search(work_per_repair=0):
+        return [by_answers]
+    best = by_answers
+    for order in suggested_orders(runner.invocations, queries):
+        witness = Witness(runner, queries, order)
+        if witness.search(work_per_repair=0):
+            return [witness]
+        best = max(best, witness, key=lambda one: one.progress)
+    return list(dict.fromkeys([best, by_answers]))
 
 
 def _is_legal(runner: Runner, order: list[Step], instance: Any) -> bool:

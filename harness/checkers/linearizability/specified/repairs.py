@@ -94,13 +94,13 @@ class _Scene(NamedTuple):
 
 class Repairs:
     def __init__(self, changes: list[Invocation], pending: list[Invocation]) -> None:
-        """``changes``: the answered ones, in the order of their answers."""
+        """``changes``: the initial order. ``pending``: the unanswered changes that it lacks."""
         self._changes = changes
         self._pending = sorted(pending, key=lambda one: one.call)
 
     @cached_property
     def _earliest_calls(self) -> list[int]:
-        """For each answered change, the earliest call among it and those that were answered later."""
+        """For each change, the earliest call among it and the later ones."""
         return list(accumulate((one.call for one in reversed(self._changes)), min))[::-1]
 
     @cached_property
@@ -114,7 +114,7 @@ class Repairs:
         return mentions
 
     def in_flight(self, first: int, time: int) -> list[Invocation]:
-        """The answered changes from index ``first`` on that were called by this time."""
+        """The changes from index ``first`` on that were called by this time."""
         end = bisect_right(self._earliest_calls, time)
         return [change for change in self._changes[first:end] if change.call <= time]
 

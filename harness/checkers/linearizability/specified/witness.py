@@ -6,6 +6,7 @@ answered changes to one instance in that order, and places each query at the fir
 
 At a dead end it *repairs* the order (``repairs.py``): it moves a change, or adds or drops an unanswered one, and replays
 from there. Edits that shrink the mismatch are extended first, and the first order that passes the deadline is kept.
+It can also start from a suggested order of the changes (``suggested_order.py``), instead of that of their answers.
 Only a repair copies the state, so a legal history is cheap even if the state keeps growing.
 """
 
@@ -13,7 +14,7 @@ import heapq
 from bisect import bisect_right
 from collections.abc import Collection, Iterator, Sequence, Set
 from dataclasses import dataclass, field
-from itertools import count
+from itertools import accumulate, count
 from typing import Any
 
 from harness.checkers.linearizability.history import NEVER
@@ -39,7 +40,7 @@ class _Cursor:
     """Which calls are placed at one point of an order."""
 
     next_change: int = 0
-    """The first answered change, in the order of answers, that is not placed."""
+    """The first change of the initial order that is not placed."""
     placed_ahead: frozenset[Invocation] = frozenset()
     """The later ones that are."""
     next_query: int = 0
@@ -66,12 +67,17 @@ class _Attempt:
 
 
 class Witness:
-    def __init__(self, runner: Runner, queries: Collection[str]) -> None:
+    def __init__(self, runner: Runner, queries: Collection[str], suggested: Sequence[Invocation] = ()) -> None:
+        """``suggested``: the initial order. It has all answered changes, and may have unanswered ones."""
         self._runner = runner
         answered = [one for one in runner.invocations if not one.is_pending]
-        self._changes = sorted((one for one in answered if one.operation.name not in queries), key=lambda one: one.ret)
+        changes = (one for one in answered if one.operation.name not in queries)
+        self._changes = list(suggested) or sorted(changes, key=lambda one: one.ret)
+        self._planned = set(self._changes)
+        self._deadlines = list(accumulate((one.ret for one in reversed(self._changes)), min, initial=NEVER))[::-1]
+        """For each change, the earliest answer among it and the later ones."""
         self._queries = sorted((one for one in answered if one.operation.name in queries), key=lambda one: one.call)
-        pending = [one for one in runner.invocations if one.is_pending and one.operation.name not in queries]
+        pending = [one for one in runner.invocations if one not in self._planned and one.operation.name not in queries]
         self._repairs = Repairs(self._changes, pending)
         self.steps: list[Step] = []
         """The changes of the order so far."""
@@ -103,6 +109,13 @@ class Witness:
             if repaired is None:
                 return False
             self._keep(repaired)
+
+    @property
+    def progress(self) -> tuple[int, float]:
+        """Greater for a search that got further, or whose dead end has a smaller mismatch."""
+        if self.dead_end is None:
+            return NEVER, 0
+        return self.dead_end.deadline, -NEVER if self.dead_end.size is None else -self.dead_end.size
 
     def order(self) -> Iterator[Step]:
         """The calls that are placed, including the queries."""
@@ -147,7 +160,7 @@ class Witness:
         return instance
 
     def _deadline(self, cursor: _Cursor) -> int:
-        deadline = self._changes[cursor.next_change].ret if cursor.next_change < len(self._changes) else NEVER
+        deadline = self._deadlines[cursor.next_change]
         return min(deadline, *(query.ret for query in cursor.waiting)) if cursor.waiting else deadline
 
     def _with_queries(self, cursor: _Cursor, instance: Any) -> _Cursor:
@@ -172,7 +185,7 @@ class Witness:
     def _after(self, cursor: _Cursor, change: Invocation) -> _Cursor:
         next_change = cursor.next_change
         ahead = cursor.placed_ahead
-        if not change.is_pending:
+        if change in self._planned:
             ahead |= {change}
             while next_change < len(self._changes) and self._changes[next_change] in ahead:
                 ahead -= {self._changes[next_change]}
@@ -185,7 +198,7 @@ class Witness:
         cursor = self._cursors[start]
         while (deadline := self._deadline(cursor)) <= goal:
             done = len(attempt.steps)
-            step = wanted[done] if done < len(wanted) else self._next_by_answer(cursor)
+            step = wanted[done] if done < len(wanted) else self._next_planned(cursor)
             if step is None or step.invocation.call > deadline:
                 attempt.dead_end = self._blocked(cursor, instance, deadline, start + done)
             else:
@@ -201,7 +214,7 @@ class Witness:
             attempt.cursors.append(cursor)
         return attempt
 
-    def _next_by_answer(self, cursor: _Cursor) -> Step | None:
+    def _next_planned(self, cursor: _Cursor) -> Step | None:
         return Step(self._changes[cursor.next_change]) if cursor.next_change < len(self._changes) else None
 
     def _blocked(self, cursor: _Cursor, instance: Any, deadline: int, position: int) -> DeadEnd:

@@ -169,6 +169,7 @@ def test_long_history_may_spend_more_on_each_repair(monkeypatch):
             return self.items[:3]
 
     monkeypatch.setattr(model, "EFFORTS", ((300, 1),))
+    monkeypatch.setattr(model, "suggested_orders", lambda *_: ())
     unanswered = [(0, None, "put", {"item": item}, None) for item in "abc"]
     puts = [(at, at, "put", {"item": f"v{at}"}, None) for at in range(1, 400)]
     history = history_of(*unanswered, *puts, (500, 501, "first_three", {}, ["a", "b", "c"]))
@@ -182,7 +183,7 @@ def test_pass_does_not_rest_on_the_search_keeping_real_time(monkeypatch, found):
     history = history_of(
         (0, 1, "put", {"item": "a"}, None), (2, 3, "put", {"item": "b"}, None), (4, 5, "take", {}, "b")
     )
-    monkeypatch.setattr(Witness, "search", lambda *_: True)
+    monkeypatch.setattr(Witness, "search", lambda *_, **__: True)
     monkeypatch.setattr(Witness, "order", lambda witness: [Step(witness._runner.invocations[at]) for at in found])
     with pytest.raises(AssertionError, match="reordered"):
         check(Queue, history)

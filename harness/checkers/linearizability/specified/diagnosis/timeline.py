@@ -9,12 +9,12 @@ from typing import Any, NamedTuple
 from harness.checkers.linearizability.history import NEVER, UNKNOWN
 from harness.checkers.linearizability.specified.diagnosis.mistake import BREAKS_CONNECTIONS
 from harness.checkers.linearizability.specified.invocations import Invocation
+from harness.checkers.linearizability.specified.listings import unique_arguments
 from harness.checkers.linearizability.specified.repairs import DeadEnd, Step
 from harness.checkers.linearizability.specified.runner import Applied, Choices, Runner
 from harness.checkers.linearizability.specified.witness import Witness
 from harness.workloads.equality.results import matches
 from harness.workloads.equality.states import fingerprint
-from harness.workloads.specified.declarations import Unique
 from harness.workloads.specified.execution import plain_result
 from harness.workloads.specified.states import Copier
 from harness.workloads.specified.values import atoms
@@ -250,8 +250,7 @@ def unanswered_copy(invocation: Invocation) -> Invocation:
 
 def unique_values(invocation: Invocation) -> dict[str, str]:
     """The strings that the call passed for its ``unique()`` parameters, by parameter name."""
-    names = (parameter.name for parameter in invocation.operation.parameters if isinstance(parameter.source, Unique))
-    return {name: invocation.arguments[name] for name in names if type(invocation.arguments[name]) is str}
+    return {name: value for name, value in unique_arguments(invocation).items() if type(value) is str}
 
 
 def twin_of(invocation: Invocation) -> Invocation | None:
