@@ -3,6 +3,7 @@
 import math
 import numbers
 import os
+import re
 import typing
 from collections.abc import Collection, Iterator, Mapping
 from functools import cache
@@ -71,11 +72,13 @@ def _is_list(value: object) -> typing.TypeGuard[Collection[object]]:
 
 
 def _is_short_form(name: str, value: object, hint: Any) -> bool:
-    """Whether it is one string for a tuple of them, a number of processors, or empty."""
+    """Whether it is one string for a tuple of them, a number of processors, a compiled pattern, or empty."""
     if isinstance(value, str) and name in _MAY_BE_ONE_STRING:
         return True
     if name == "processors" and isinstance(value, int):
         return True
+    if name == "bug_line" and isinstance(value, re.Pattern):
+        return isinstance(value.pattern, str)
     if value is None:
         return name in _MAY_BE_NONE
     return typing.get_origin(hint) in (tuple, dict) and _is_list(value) and not value

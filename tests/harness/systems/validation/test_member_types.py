@@ -79,6 +79,7 @@ def test_any_value_works_or_is_refused_by_name(base, name):
         "packages = ['json']",
         "processors = 2",
         "bug_line = None",
+        "import re; bug_line = re.compile('bug', re.IGNORECASE)",
         "roles = {'store': 3}; nodes = None; client_roles = 'store'",
     ],
 )
