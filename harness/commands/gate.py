@@ -327,8 +327,10 @@ def _write_baseline(
         exit_code = EXIT_INTERRUPTED
     if exit_code == 0:
         name = commit.short if commit else ""
+        plans_hash = gate.hash_of_plans(plans_path)
+        given = None if asked is None else gate.load_options(asked)
         with writing_to(path, "--baseline"):
-            gate.write_baseline(path, gate.hash_of_plans(plans_path), salts, measured.figures, name, *of_system)
+            gate.write_baseline(path, plans_hash, salts, measured.figures, name, *of_system, options=given)
     if as_json:
         return emit_result(
             exit_code, plans=len(plans), salts=salts, broken=broken, baseline=None if exit_code else str(path)

@@ -42,6 +42,9 @@ def with_costs_and_search(
     baseline = read_baseline(baseline_path)
     if not baseline.costs:
         result = replace(result, notes=(*result.notes, "the baseline has no costs; write it again to compare them"))
+    if baseline.options is None:
+        note = "the baseline does not say with which --set, --workload and --nodes it was measured; write it again"
+        result = replace(result, notes=(*result.notes, note))
     with Terminal(quiet=as_json) as terminal:
         result = judge.judge_with_baseline(_request(asked, options, jobs, store, terminal), baseline, result)
     return with_commands(allowing_for_other_load(result, baseline), asked, store.absolute())

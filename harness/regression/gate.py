@@ -24,6 +24,7 @@ from harness.failures.reproducing.backend_choice import deterministic_backend
 from harness.plugins.registry import plugin_for
 from harness.record.figures import Figures, pooled
 from harness.record.store import new_run_directory, write_plan
+from harness.redaction.arguments import masked_words
 from harness.regression.decision import compare_virtual
 from harness.regression.known_failures import known_findings_of
 from harness.regression.measure import Measured, measure
@@ -32,7 +33,7 @@ from harness.regression.survival import Reached
 from harness.regression.system.bench import Fit
 from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan, without_defaults
-from harness.runs.system_plan import PlanOptions
+from harness.runs.system_plan import PlanOptions, system_used
 from harness.workers.pool import WORKER_BYTES, Pool, WorkerDied, local_executor
 from nemesis.plan import PLAN_VERSION, Plan, Plant
 from nemesis.strategies import generate
@@ -72,6 +73,8 @@ class Baseline(msgspec.Struct, frozen=True):
     """What the system file has declared."""
     plan_version: int = 1
     """The plan format of the harness that measured it. Format 1 gave a user's system another load."""
+    options: tuple[str, ...] | None = None
+    """The ``load_options`` with which a user's system was measured. None if unknown."""
 
 
 class Measurement(msgspec.Struct, frozen=True):
@@ -138,10 +141,14 @@ def write_baseline(
     fit: Fit | None = None,
     reached: Reached | None = None,
     scope: object = None,
+    *,
+    options: Sequence[str] | None = None,
 ) -> None:
     """Write a ``Baseline`` as JSON with one line per plan, so that a diff shows which plans changed."""
     fields = {"schema_version": SCHEMA_VERSION, "plans_hash": plans_hash, "salts": salts, "commit": commit}
     fields["plan_version"] = PLAN_VERSION
+    if options is not None:
+        fields["options"] = options
     of_system = {"costs": costs, "fit": fit, "reached": reached, "scope": scope}
     head = msgspec.json.encode(fields | {name: value for name, value in of_system.items() if value})
     rows = b",\n".join(msgspec.json.encode(plan_figures) for plan_figures in figures)
@@ -162,6 +169,27 @@ def read_baseline(path: Path) -> Baseline:
             f"{path} is a baseline of version {baseline.schema_version}; write it again with --write-baseline"
         )
     return baseline
+
+
+def load_options(asked: PlanOptions) -> tuple[str, ...]:
+    """The options that a baseline and its gate must share, without secrets."""
+    options = [f"--set {name}={value}" for name, value in sorted(system_used(asked).settings.items())]
+    if asked.workload:
+        options.append(f"--workload {asked.workload}")
+    if asked.nodes:
+        options.append(f"--nodes {asked.nodes}")
+    return masked_words(options)
+
+
+def _refuse_other_options(path: Path, baseline: Baseline, asked: PlanOptions) -> None:
+    given = load_options(asked)
+    if baseline.options is None or baseline.options == given:
+        return
+    then, now = (" ".join(options) or "no --set, --workload or --nodes" for options in (baseline.options, given))
+    raise UserError(
+        f"{path} was measured with {then}, but this gate has {now}; give the same options, "
+        "name another --baseline, or write it again with --write-baseline"
+    )
 
 
 def allowing_for_other_load(result: GateResult, baseline: Baseline) -> GateResult:
@@ -282,6 +310,8 @@ def gate(
     """Run the stored plans with this code and compare with the baseline. A violation outranks any other result."""
     plans = planted(read_plans(plans_path, asked), mutant)
     baseline = read_baseline(baseline_path)
+    if asked is not None:
+        _refuse_other_options(baseline_path, baseline, asked)
     measured = measure_all(plans, range(baseline.salts), jobs=jobs, progress=progress)
     measured, known_runs = without_known(plans, measured, known)
     broken = broken_runs(plans, measured, store)

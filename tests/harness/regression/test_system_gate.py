@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shutil
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -13,9 +14,14 @@ from harness.backends.probe.abilities import why_no_virtual_time
 from harness.cli import main
 from harness.examples import my_store
 from harness.record.figures import Figures
+from harness.regression.gate import load_options
 from harness.regression.measure import Measured
+from harness.runs.system_plan import PlanOptions
 from harness.systems.loading.from_plan import system_of
 from nemesis.plan import SECOND, Plan
+
+Gate = Callable[..., dict[str, Any]]
+OPTIONS = ("", "--nodes 5", "--workload plain-register", "--set log=short", "--set log=long")
 
 
 def recovers_as_fast_as_it_times_out(plan: Plan) -> Measured:
@@ -23,9 +29,10 @@ def recovers_as_fast_as_it_times_out(plan: Plan) -> Measured:
     return Measured(Figures(1, recovery_ns, 1, 0, 1000, 1, 0, 0, 100, 90))
 
 
-def test_current_system_file_is_compared_with_its_baseline(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
+@pytest.fixture
+def gate(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Gate:
+    """Runs the gate on a copy of the example store, with made-up measurements."""
+
     def gate(*words: str) -> dict[str, Any]:
         with pytest.raises(SystemExit):
             main(["gate", "--system", "my_store.py", "--jobs", "1", "--json", *words])
@@ -40,7 +47,39 @@ def test_current_system_file_is_compared_with_its_baseline(
         "harness.regression.system.judge.judge_with_baseline", lambda _request, _baseline, result: result
     )
     monkeypatch.setattr("harness.commands.gate_output.write", lambda *_: [])
-    file = Path(shutil.copy(my_store.__file__, tmp_path))
+    shutil.copy(my_store.__file__, tmp_path)
+    return gate
+
+
+@pytest.mark.parametrize("written", OPTIONS)
+def test_baseline_with_other_options_is_refused(gate: Gate, written: str) -> None:
+    file = Path("my_store.py")
+    file.write_text(file.read_text() + "\nMyStore.settings = {'log': ('short', 'long')}\n")
+    assert gate("--write-baseline", "--salts", "1", *written.split())["exit_code"] == 0
+    assert gate(*written.split())["exit_code"] == 0
+    for given in set(OPTIONS) - {written}:
+        refused = gate(*given.split())
+        assert refused["exit_code"] == 2
+        assert f"measured with {written}" in refused["error"]
+        assert f"this gate has {given}" in refused["error"]
+
+
+def test_baseline_that_lacks_its_options_says_so(gate: Gate) -> None:
+    gate("--write-baseline", "--salts", "1")
+    assert not any("--nodes" in note for note in gate()["notes"])
+    baseline = Path("baselines/my_store/metrics.json")
+    baseline.write_text(baseline.read_text().replace(',"options":[]', ""))
+    assert any("--nodes" in note for note in gate()["notes"])
+
+
+def test_baseline_stores_no_secret_setting(gate: Gate) -> None:
+    options = load_options(PlanOptions("my_store.py", ("password=Zq81mvTT4k",)))
+    assert options[0].startswith("--set password=")
+    assert "Zq81mvTT4k" not in options[0]
+
+
+def test_current_system_file_is_compared_with_its_baseline(gate: Gate) -> None:
+    file = Path("my_store.py")
     assert "--write-baseline" in gate()["error"]
     assert gate("--write-baseline", "--salts", "1")["exit_code"] == 0
     assert {path.name for path in Path("baselines/my_store").iterdir()} == {"plans.jsonl", "metrics.json"}
