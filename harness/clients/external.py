@@ -21,11 +21,13 @@ from typing import Any
 from harness.clients.external_process import (
     HUNG,
     NO_OUTPUT,
+    Answer,
     ClientError,
     ClientProcess,
     MisnamedValue,
     ProtocolError,
 )
+from harness.clients.follower_errors import declines
 from harness.systems.launching.node_command import client_command
 from harness.systems.loading.find import SystemMistake
 from harness.systems.system import Cluster, Node, Refused, System
@@ -61,6 +63,19 @@ PROBES: dict[str, tuple[Any, ...]] = {
 
 class NotConnected(Refused, ConnectionError):
     """A ``fail`` that does not come from the node, and so does not show that the node is up."""
+
+
+class RefusedOrUnreached(Refused):
+    """A ``fail`` that does not say whether it comes from the node. ``doubtful_refusals.py`` looks for evidence."""
+
+
+def _refusal(answer: Answer, text: str) -> Refused:
+    """Without ``reached``, the text can make the harness wait for the node, but is no proof that the node is up."""
+    if answer.reached is not None:
+        return Refused(text) if answer.reached else NotConnected(text)
+    if NOT_CONNECTED.search(text) and not declines(Exception(text)):
+        return NotConnected(text)
+    return RefusedOrUnreached(text)
 
 
 class ClientPrograms:
@@ -151,14 +166,15 @@ class ClientPrograms:
         if answer.type == "ok" and (is_standing_watch or not self.workload.stateless_clients):
             process.has_state = True
         text = str(answer.error or "the client gave no error")
-        limit = CONNECTION_FAILURES_MAX if NOT_CONNECTED.search(text) else REFUSALS_MAX
+        refusal = _refusal(answer, text) if answer.type == "fail" else None
+        limit = CONNECTION_FAILURES_MAX if isinstance(refusal, NotConnected) else REFUSALS_MAX
         process.reusable = answer.type != "info" and process.failures < limit
         if answer.type == "info":
             raise ClientError(text)
         if answer.type == "raised":
             raise type(text, (Exception,), {})()
-        if answer.type == "fail":
-            raise NotConnected(text) if NOT_CONNECTED.search(text) else Refused(text)
+        if refusal:
+            raise refusal
         return answer.value
 
     def _record_error(self, error: ProtocolError, process: ClientProcess) -> None:

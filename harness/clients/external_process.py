@@ -36,7 +36,7 @@ BAD_OUTPUT = "printed something other than an answer"
 NO_OUTPUT = ", and printed nothing"
 WITHOUT_VALUE = frozenset({"write", "add", "enqueue", "increment", "transfer", "release"})
 """Functions that need not return a value."""
-HARMLESS_FIELDS = frozenset({"type", "error", "f", "args", "key", "node", "time", "process", "index"})
+HARMLESS_FIELDS = frozenset({"type", "error", "reached", "f", "args", "key", "node", "time", "process", "index"})
 """Any other field in an answer without ``value`` probably holds the result."""
 
 
@@ -44,6 +44,8 @@ class Answer(msgspec.Struct):
     type: Literal["ok", "fail", "info", "raised"]
     value: Any = None
     error: Any = None
+    reached: bool | None = None
+    """For a ``fail``: whether the node has answered. None if the program does not say."""
 
 
 class ClientError(Exception):

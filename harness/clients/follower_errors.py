@@ -1,11 +1,13 @@
 """Distinguish a healthy follower, which refuses requests because it is not the leader, from a broken node.
 
-This decides only whether the harness waits for a node, at the start and for the final reads. It never changes the
-history: a write counts as failed only if the client raises ``Refused``.
+This decides whether the harness waits for a node, at the start and after the faults. It never changes the history: a
+write counts as failed only if the client raises ``Refused``. An error that stems from a lost connection is no answer of
+the node, whatever its class and its text.
 """
 
 import re
 
+from harness.clients.lost_connections import stems_from_lost_connection
 from harness.systems.system import Refused
 
 _NOT_THE_LEADER = re.compile(
@@ -24,9 +26,9 @@ def is_starting(error: str) -> bool:
 
 def declines(error: BaseException) -> bool:
     """Whether the error itself says that another node is responsible."""
-    if isinstance(error, Refused) and not isinstance(error, ConnectionError):
-        return True
-    return bool(_NOT_THE_LEADER.search(f"{type(error).__name__} {error}"))
+    if stems_from_lost_connection(error):
+        return False
+    return isinstance(error, Refused) or bool(_NOT_THE_LEADER.search(f"{type(error).__name__} {error}"))
 
 
 class FollowerErrors:
@@ -40,11 +42,12 @@ class FollowerErrors:
         """Record an outcome. ``error`` is None if the operation succeeded."""
         if error is None:
             self._served.add((node, function))
-        elif (node, function) not in self._served and not isinstance(error, (ConnectionError, TimeoutError, EOFError)):
+        elif (node, function) not in self._served and not stems_from_lost_connection(error):
             self._learned.add(_signature(error))
 
     def recognizes(self, error: BaseException) -> bool:
-        return declines(error) or _signature(error) in self._learned
+        is_learned = _signature(error) in self._learned and not stems_from_lost_connection(error)
+        return is_learned or declines(error)
 
 
 def _signature(error: BaseException) -> str:

@@ -4,6 +4,7 @@ In virtual time the kernel knows what became of the request. Elsewhere, and for 
 only the exceptions that led to this one can show it.
 """
 
+import errno
 import threading
 from collections.abc import Callable, Iterator
 from enum import IntEnum
@@ -11,6 +12,7 @@ from enum import IntEnum
 from harness.systems.async_methods import event_loop_thread
 
 _LOSSES = (ConnectionError, TimeoutError, EOFError)
+_NO_ROUTE = (errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EHOSTDOWN)
 
 
 class Fate(IntEnum):
@@ -36,7 +38,16 @@ def is_lost_connection(error: BaseException) -> bool:
     if fate is Fate.LOST:
         return True
     # A client that retries in an ``except`` block gets a real answer, whose context is the earlier loss.
-    return any(isinstance(cause, _LOSSES) for cause in _chain(error, with_context=fate is Fate.UNKNOWN))
+    return any(map(_is_loss, _chain(error, with_context=fate is Fate.UNKNOWN)))
+
+
+def stems_from_lost_connection(error: BaseException) -> bool:
+    """Go by the exceptions alone, because the client may have raised this one without sending a request."""
+    return any(map(_is_loss, _chain(error, with_context=True)))
+
+
+def _is_loss(error: BaseException) -> bool:
+    return isinstance(error, _LOSSES) or (isinstance(error, OSError) and error.errno in _NO_ROUTE)
 
 
 def _chain(error: BaseException | None, *, with_context: bool) -> Iterator[BaseException]:

@@ -21,9 +21,10 @@ type request struct {
 }
 
 type answer struct {
-	Type  string `json:"type"`
-	Value any    `json:"value"`
-	Error string `json:"error,omitempty"`
+	Type    string `json:"type"`
+	Value   any    `json:"value"`
+	Error   string `json:"error,omitempty"`
+	Reached bool   `json:"reached"` // for "fail": set it if the node has answered, as with "not the leader"
 }
 
 type client struct {

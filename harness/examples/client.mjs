@@ -19,11 +19,11 @@ async function connect() {
 
 // It must not retry: an operation that runs twice looks like a bug in the server.
 async function perform({ f, args }) {
-  if (f !== "read" && f !== "write") return { type: "fail", error: `unknown operation ${f}` };
+  if (f !== "read" && f !== "write") return { type: "fail", reached: false, error: `unknown operation ${f}` };
   try {
     connection ??= await connect();
   } catch (error) {
-    return { type: "fail", error: error.message }; // nothing was sent
+    return { type: "fail", reached: false, error: error.message }; // true if the node itself refuses
   }
   try {
     connection.socket.write(JSON.stringify([f, ...args]) + "\n");

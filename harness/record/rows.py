@@ -40,6 +40,8 @@ MALFORMED_SERIAL = (1 << 32) - 1
 """The serial number of the client that sends malformed requests, which must be refused."""
 TIMED_OUT = "timeout"
 """The error of an operation that got no answer in time."""
+REFUSED_OR_UNREACHED = "RefusedOrUnreached"
+"""Begins the error of a client program's ``fail`` that does not say whether the node was reached."""
 NO_CONNECTION = "no connection"
 """How the error of an operation begins if its client could not connect."""
 CLIENT_SERIAL_BITS = 32

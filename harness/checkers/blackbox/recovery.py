@@ -28,6 +28,7 @@ from typing import Any
 from harness.checkers.blackbox import (
     damaged_disks,
     degraded_service,
+    doubtful_refusals,
     excused_outages,
     not_formed,
     quiet_stalls,
@@ -118,6 +119,7 @@ def check(case: Case) -> CheckResult:
     excused += degraded
     doubt = doubts[0].example if doubts else _slow_consumers(case)
     doubt = doubt or next(unfinished_verifications.doubts(case), "")
+    doubt = doubt or next(doubtful_refusals.doubts(case, case.healed_ns), "")
     if doubt and not violations:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, doubt, (), stats, ABOUT, excused=in_one_run(excused))
     coverage = _coverage(case, case.healed_ns)

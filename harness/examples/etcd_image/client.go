@@ -85,7 +85,7 @@ func main() {
 		if value, err := perform(request.F, request.Args); err == nil {
 			answers.Encode(object{"type": "ok", "value": value})
 		} else if errors.As(err, &network) && network.Op == "dial" { // nothing was sent
-			answers.Encode(object{"type": "fail", "error": err.Error()})
+			answers.Encode(object{"type": "fail", "reached": false, "error": err.Error()})
 		} else {
 			answers.Encode(object{"type": "info", "error": err.Error()})
 		}

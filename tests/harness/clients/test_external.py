@@ -10,8 +10,10 @@ import psutil
 import pytest
 
 from harness.clients import external
+from harness.clients.caller import describe_exception
 from harness.clients.external import ClientError, ClientPrograms
 from harness.clients.follower_errors import declines
+from harness.record.rows import REFUSED_OR_UNREACHED
 from harness.systems.system import Cluster, Node, Refused, System
 from harness.workloads.answers import UnreadableAnswer
 from harness.workloads.catalogue import find_workload
@@ -59,6 +61,10 @@ def test_requests_arrive_as_they_were_sent(programs):
     [
         ('"fail", "error": "no quorum"', Refused, True),
         ('"fail", "error": "dial tcp: connection refused"', Refused, False),
+        ('"fail", "reached": true, "error": "timeout: no connection to the quorum"', Refused, True),
+        ('"fail", "reached": false, "error": "not the leader"', Refused, False),
+        ('"fail", "reached": false, "error": "kaputt"', Refused, False),
+        ('"fail", "error": "not the leader, connect to n2"', Refused, True),
         ('"info", "error": "no quorum"', ClientError, False),
     ],
 )
@@ -66,6 +72,12 @@ def test_fail_reply_is_a_definite_failure_and_info_reply_an_unknown_outcome(prog
     with pytest.raises(error, match=answer.split('"')[-2]) as raised:
         ask(programs(f"""echo '{{"type": {answer}}}'"""))
     assert declines(raised.value) == declined
+
+
+def test_fail_without_reached_is_marked_in_the_record(programs):
+    with pytest.raises(Refused) as raised:
+        ask(programs("""echo '{"type": "fail", "error": "kaputt"}'"""))
+    assert describe_exception(raised.value) == f"{REFUSED_OR_UNREACHED}: kaputt"
 
 
 @pytest.mark.slow
