@@ -49,6 +49,7 @@ from harness.backends.isolation.network import NODES_MAX, node_address
 from harness.backends.isolation.written_files import written_files
 from harness.backends.link_proxy import ProxyConnection
 from harness.backends.logged_leader import LoggedLeader
+from harness.backends.memory_limit import MemoryLimit
 from harness.backends.needed_lines import patterns_of
 from harness.backends.open_files import listening
 from harness.backends.probe.abilities import abilities, require_boxes, why_no_virtual_time
@@ -122,6 +123,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         self.disks = Disks()
         plain = {} if abilities().has_disks else {node.name: self._folders.backing(node.name) for node in nodes}
         self._plain_folders = PlainFolders(plain, plan.virtual.disk_mb << 20)
+        self._memory = MemoryLimit([node.name for node in nodes], self.processes, plan.virtual.memory_mb)
         self._host: BoxHost | None = None
         self.starved_ns = StarvationMeter(self._thread_times).total_ns
 
@@ -247,6 +249,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             raise
         host.poll()
         self._plain_folders.check()
+        self._memory.check()
         for leader in self._select(self.clients.poll_probe()):
             if leader.up:
                 self.note("leader", (leader.name,), {"asked_ns": time.monotonic_ns()})

@@ -25,6 +25,7 @@ from harness.backends.maelstrom import notices
 from harness.backends.maelstrom.host import Setup, init_body
 from harness.backends.maelstrom.program import last_output
 from harness.backends.maelstrom.silence import IdleDetector, why_silent
+from harness.backends.memory_limit import MemoryLimit
 from harness.backends.observers.watch import Check, Watch
 from harness.backends.python_command import python
 from harness.backends.real_time import Member, RealTimeBackend
@@ -97,6 +98,7 @@ class MaelstromBackend(RealTimeBackend[Member]):
         self.clients = ClientProcesses(system, self.cluster, self.directory, self._wait)
         self.clients.offered = functions_of(CLIENTS[setting.workload])
         self.clients.nodes = {name: SILENT for name, _ in names}
+        self._memory = MemoryLimit([node.name for node in nodes], self.processes, plan.virtual.memory_mb)
         self._host: subprocess.Popen[bytes] | None = None
 
     @classmethod
@@ -247,6 +249,7 @@ class MaelstromBackend(RealTimeBackend[Member]):
         while self._proxy.pending:
             _, _, notice = self._proxy.pending.popleft()
             self._on_notice(msgspec.convert(notice, notices.Notice))
+        self._memory.check()
         if self.clients.poll_load():
             self.silent_probes = 0
 

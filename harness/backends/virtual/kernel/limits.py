@@ -6,17 +6,15 @@ and on the watchdog's real-time ticks, since a thread can fill memory without ma
 
 from __future__ import annotations
 
-import re
 from typing import TYPE_CHECKING
 
+from harness.backends.memory_limit import MEMORY_FILES, resident_bytes
 from harness.backends.virtual.messages import LimitExceeded
 
 if TYPE_CHECKING:
     from harness.backends.virtual.kernel.machine import Machine
 
 CHECK_EVERY_NS = 10**9
-_KILOBYTES = re.compile(rb"^[RP]ss_?(Anon|Shmem):\s*(\d+)", re.MULTILINE)
-"""Matches ``RssAnon: 512 kB`` in /proc/PID/status, and ``Pss_Shmem: 512 kB`` in smaps_rollup."""
 
 
 def limit_message(machine: str, what: str, size: int) -> str:
@@ -42,8 +40,7 @@ def check_limits(machine: Machine) -> None:
             raise LimitExceeded(limit_message(machine.name, "disk", disk.space.size))
 
     memory_limit = machine.virtual.memory_mb << 20
-    # Try the cheap `status` first. It overestimates, because it counts a shared page once for each process.
-    if all(_memory(machine, file, on_disk) > memory_limit for file in ("status", "smaps_rollup")):
+    if all(_memory(machine, file, on_disk) > memory_limit for file in MEMORY_FILES):
         raise LimitExceeded(limit_message(machine.name, "memory", memory_limit))
 
 
@@ -54,9 +51,5 @@ def memory_used(machine: Machine) -> int:
 
 def _memory(machine: Machine, file: str, on_disk: int) -> int:
     """Return the node's resident private and shared memory, less its disk usage, since mapped files count as shared."""
-    used = {b"Anon": 0, b"Shmem": 0}
-    for process in machine.processes:
-        if process.threads:
-            for kind, kilobytes in _KILOBYTES.findall(process.threads[0].proc_file(file)):
-                used[kind] += int(kilobytes) << 10
-    return used[b"Anon"] + max(0, used[b"Shmem"] - on_disk)
+    reports = (process.threads[0].proc_file(file) for process in machine.processes if process.threads)
+    return resident_bytes(reports, on_disk)
