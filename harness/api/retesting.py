@@ -34,12 +34,14 @@ from harness.findings import known as known_file
 from harness.findings.finding import kept_for, other_plans_of
 from harness.findings.symptoms import title
 from harness.record.results import SHRUNK_PLAN
-from harness.record.store import ensure_writable, new_run_directory
+from harness.record.store import ensure_writable, find_run, new_run_directory
 from harness.runs.bundle_file import SUFFIX
 from harness.runs.checking import render
 from harness.runs.plan_file import plan_path
+from harness.runs.stored_code import admit_plan
 from harness.stored.plans import load_plan
 from harness.temporary import TemporaryDirectory
+from harness.trust import reading
 from harness.workers.interrupt import interruptible
 from nemesis.faults.verify import count_faults
 from nemesis.plan import Plan
@@ -125,17 +127,25 @@ class _PrintingSteps(Listener):
 
 
 def add_known(
-    file: PathLike, target: PathLike, *, name: str | None = None, note: str = "", listener: Listener | None = None
+    file: PathLike,
+    target: PathLike,
+    *,
+    name: str | None = None,
+    note: str = "",
+    listener: Listener | None = None,
+    trust: bool = False,
 ) -> str:
     """Add a finding to a file of known findings, and return its name. ``target`` is the finding's run or its shrunk
     plan; a run is shrunk first if necessary. For a run, the other plans of its finding are added too. Entries with
-    the same ``name`` count as one finding."""
+    the same ``name`` count as one finding. Shrinking executes the run's code, so it needs ``trust`` unless you have run
+    that code here."""
     listener = listener or Listener()
     path = Path(target)
     shrunk = path / SHRUNK_PLAN if path.is_dir() else plan_path(path)
-    plan = load_plan(shrunk) if shrunk.is_file() else None
-    if plan is None or plan.reproducer is None:
-        plan = shrink(path, confirm=0, listener=listener).plan
+    with reading(trust=trust):
+        plan = load_plan(shrunk) if shrunk.is_file() else None
+        if plan is None or plan.reproducer is None:
+            plan = _shrunk_if_admitted(path, listener)
     if plan.reproducer is None:
         raise UserError(f"{path} does not fail, so there is no finding to add")
     if count_faults(plan.faults) > SHORT_PLAN:
@@ -151,9 +161,16 @@ def add_known(
     if not known_file.add_known(Path(file), known_file.Known(name, symptoms, signature.cause, note)):
         listener.note(f"{os.fspath(file)} has this finding already, and is unchanged")
     for other in other_plans_of(path):
-        add_known(file, other, name=name, note=note)
+        add_known(file, other, name=name, note=note, trust=trust)
         listener.note(f"the finding's plan {other} has an entry too; delete that if it is another bug")
     return name
+
+
+def _shrunk_if_admitted(target: Path, listener: Listener) -> Plan:
+    """Workers load code too, so all of it is admitted before any of them starts."""
+    if target.exists():  # otherwise ``shrink`` reports the mistake
+        admit_plan(load_plan(find_run(target) / "plan.json" if target.is_dir() else plan_path(target)))
+    return shrink(target, confirm=0, listener=listener).plan
 
 
 def _plan_files(targets: Sequence[PathLike]) -> list[Path]:

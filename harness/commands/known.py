@@ -5,13 +5,13 @@ from pathlib import Path
 import click
 
 from harness.commands.help import Command
-from harness.commands.options import PATH, json_option
+from harness.commands.options import PATH, json_option, trust_option
 from harness.commands.output import MAX_SENTENCE, emit_result, print_warnings
 from harness.commands.progress import Terminal
 from harness.commands.wrapping import wrapped
 from reports.wording import count, shown
 
-NEEDS = {"RUN|PLAN": "--name --note"}
+NEEDS = {"RUN|PLAN": "--name --note --trust"}
 EXAMPLES = {
     "Mark a finding as known.": 'torture known known.toml bug/shrunk.json --name "lost write"',
     "List the known findings.": "torture known known.toml",
@@ -23,8 +23,9 @@ EXAMPLES = {
 @click.argument("paths", type=PATH, nargs=-1, metavar="[RUN|PLAN]...")
 @click.option("--name", help="What to call the finding. Entries with the same name count as one.")
 @click.option("--note", default="", help="A remark for readers, such as a link to the bug report.")
+@trust_option
 @json_option
-def command(file: Path, paths: tuple[Path, ...], name: str | None, note: str, as_json: bool) -> int:
+def command(file: Path, paths: tuple[Path, ...], name: str | None, note: str, trust: bool, as_json: bool) -> int:
     """Add findings to FILE, so that they no longer fail a campaign with `--known FILE`, and list its entries.
 
     Name a finding by its run directory or its shrunk plan. A run that has not been shrunk yet is shrunk first.
@@ -34,7 +35,7 @@ def command(file: Path, paths: tuple[Path, ...], name: str | None, note: str, as
 
     with Terminal(quiet=as_json) as terminal:
         for path in paths:
-            add_known(file, path, name=name, note=note, listener=terminal)
+            add_known(file, path, name=name, note=note, listener=terminal, trust=trust)
     entries = read_known(file)
     print_warnings(shown(warning, MAX_SENTENCE) for warning in broad_entry_warnings(entries))
     if as_json:

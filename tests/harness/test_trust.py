@@ -156,6 +156,8 @@ def test_received_run_is_read_without_its_code(name, exit_code, sender, marker, 
         "events",
         "list",
         "known known.txt",
+        "known known.txt store/latest",
+        "known known.txt store/latest/plan.json",
         "compare store/latest store/latest",
     ):
         command(words)
@@ -164,6 +166,8 @@ def test_received_run_is_read_without_its_code(name, exit_code, sender, marker, 
     assert result.exit_code == exit_code and result.report and result.plan and result.explanation is None
     with pytest.raises(UserError, match="trust=True"):
         harness.bundle("store/latest")
+    with pytest.raises(UserError, match="trust=True"):
+        harness.add_known("known.txt", "store/latest")
     assert Path("store/latest/results.json").read_bytes() == stored
 
     Path("store/latest/results.json").unlink()
@@ -180,3 +184,14 @@ def test_own_run_is_checked_in_full_and_so_is_a_trusted_one(sender, marker):
     marker.unlink()
     assert torture(sender, "check", "passed", "--trust").returncode == 0
     assert marker.exists()
+
+
+@needs_boxes
+@pytest.mark.slow
+@pytest.mark.parametrize("is_own", [True, False])
+def test_own_or_trusted_run_is_shrunk_for_the_known_findings(is_own, sender, marker):
+    run = shutil.copytree(sender / "failed", marker.with_name("run"))
+    variables = {"XDG_CACHE_HOME": str(sender / "cache")} if is_own else {}
+    options = [] if is_own else ["--trust"]
+    done = torture(sender, "known", str(run / "known.toml"), str(run), *options, COMPLAINT="no", **variables)
+    assert done.returncode == 0, done.stdout + done.stderr
