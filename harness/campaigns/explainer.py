@@ -20,6 +20,7 @@ from harness.errors import HarnessFault, UserError
 from harness.failures.reproducing.runner import Runner, discard_record
 from harness.findings.finding import NEW, Finding
 from harness.record.explanation import read_explanation, run_to_explain, write_explanation
+from harness.record.replacing import add_to_record
 from harness.workers.deadline import OutOfTime, seconds_left
 from harness.workers.pool import Pool
 from harness.workers.transfer import archived, extracted
@@ -70,6 +71,7 @@ class Explainer:
             if outcome.disks:
                 disks = extracted(outcome.disks, self._scratch)
                 shutil.copytree(disks, Path(job.run, "data"), dirs_exist_ok=True)
+                add_to_record(Path(job.run), Path(job.run, "data"))
                 discard_record(disks)
 
     def explain_rest(

@@ -1,16 +1,19 @@
 """Replaces a run that has a fixed name, such as ``shrunk/`` or ``replay/``, and keeps what the user has put there."""
 
 import os
-import shutil
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
 import msgspec
 
+from harness.files import write_atomically
+
+RECORDED_FILES = ".recorded-files"
+"""The paths that the run had when it was stored, separated by NUL. Anything else in its folders is the user's."""
 RUN_ENTRIES = frozenset(
-    {"history", "faults", "decided", "trace", "logs", "assertions", "data", ".unmasked"}
+    {"history", "faults", "decided", "trace", "logs", "assertions", "data", ".unmasked", RECORDED_FILES}
     | {"plan.json", "env.json", "results.json", "unmasked-checks.json", "history.edn"}
     | {"sites.json", "search.json", "episodes.jsonl", "reruns.json", "shrink.json", "explanation.json"}
     | {"report.html", "report.css", "messages.html", "summary.md", "junit.xml", "annotations.txt", "coverage.lcov"}
@@ -50,6 +53,7 @@ def replacing_run(directory: Path) -> Iterator[None]:
         raise FileExistsError(f"{directory} exists and is not a run, so it was not replaced")
     if not directory.exists():
         yield
+        _list_files(directory)
         return
     # Not a temporary directory: if this process is killed, nothing may remove the user's files as leftovers.
     earlier = Path(tempfile.mkdtemp(prefix=f"{directory.name}.earlier-", dir=directory.parent))
@@ -60,25 +64,69 @@ def replacing_run(directory: Path) -> Iterator[None]:
         if not directory.exists():
             earlier.rename(directory)
         raise
+    _list_files(directory)
+    # Without a list, the earlier folders may hold old logs, which must not become a part of the new record.
+    left_behind = frozenset() if (earlier / RECORDED_FILES).is_file() else RUN_ENTRIES
     _remove_record(earlier)
-    for entry in list(earlier.iterdir()):
-        if not os.path.lexists(directory / entry.name):
-            entry.rename(directory / entry.name)
-    _remove_if_empty(earlier)
+    _move_into(directory, earlier, left_behind)
+
+
+def add_to_record(run: Path, folder: Path) -> None:
+    """Note a folder that the harness has added to a stored run, so that it is replaced with the run."""
+    if (run / RECORDED_FILES).is_file():
+        paths = [*_deepest_first(folder), folder, folder.parent]
+        names = [(run / RECORDED_FILES).read_bytes(), *(_name_in(run, path) for path in paths)]
+        write_atomically(run / RECORDED_FILES, b"\0".join(names))
+
+
+def _list_files(run: Path) -> None:
+    write_atomically(run / RECORDED_FILES, b"\0".join(_name_in(run, path) for path in _deepest_first(run)))
 
 
 def _remove_record(run: Path) -> None:
+    """Without a list, nothing shows who wrote the files in the run's folders, so they stay."""
+    has_list = (run / RECORDED_FILES).is_file()
+    recorded = set((run / RECORDED_FILES).read_bytes().split(b"\0")) if has_list else set()
     for entry in list(run.iterdir()):
-        is_directory = entry.is_dir() and not entry.is_symlink()
-        if entry.name in RUN_ENTRIES and is_directory:
-            shutil.rmtree(entry)
+        if entry.name in RUN_ENTRIES and _is_folder(entry):
+            for path in (*_deepest_first(entry), entry):
+                if _name_in(run, path) in recorded:
+                    _remove(path)
         elif entry.name in RUN_ENTRIES:
-            entry.unlink()
-        elif entry.name in _DERIVED_RUNS and is_directory and is_recorded_run(entry):
+            _remove(entry)
+        elif entry.name in _DERIVED_RUNS and _is_folder(entry) and is_recorded_run(entry):
             _remove_record(entry)
-            _remove_if_empty(entry)
+            _remove(entry)
 
 
-def _remove_if_empty(directory: Path) -> None:
-    if not any(directory.iterdir()):
-        directory.rmdir()
+def _move_into(target: Path, source: Path, left_behind: Container[str] = ()) -> None:
+    """Move what ``target`` has no entry for."""
+    for entry in [entry for entry in source.iterdir() if entry.name not in left_behind]:
+        place = target / entry.name
+        if not os.path.lexists(place):
+            entry.rename(place)
+        elif _is_folder(entry) and _is_folder(place):
+            _move_into(place, entry)
+    _remove(source)
+
+
+def _deepest_first(folder: Path) -> list[Path]:
+    """Links are not followed."""
+    levels = os.walk(folder, topdown=False)
+    return [Path(parent, name) for parent, folders, files in levels for name in (*files, *folders)]
+
+
+def _name_in(run: Path, path: Path) -> bytes:
+    return os.fsencode(path.relative_to(run))
+
+
+def _is_folder(path: Path) -> bool:
+    return path.is_dir() and not path.is_symlink()
+
+
+def _remove(path: Path) -> None:
+    """A folder stays unless it is empty."""
+    if not _is_folder(path):
+        path.unlink()
+    elif not any(path.iterdir()):
+        path.rmdir()

@@ -14,7 +14,7 @@ from harness.errors import UserError
 from harness.ownership import LIST, claim_outputs, write_output
 from harness.record.campaign_database import STARTING, remove_false_starts
 from harness.record.own_commit import PACKAGE_ROOT
-from harness.record.replacing import RUN_ENTRIES
+from harness.record.replacing import RECORDED_FILES, RUN_ENTRIES, add_to_record, replacing_run
 from harness.runs.checking import index_store
 from tests.harness.runs.small_project import needs_boxes, write_project
 
@@ -96,14 +96,50 @@ def test_shrink_keeps_a_file_of_the_user(name):
 @pytest.mark.usefixtures("_beside_plan")
 def test_shrink_replaces_its_own_results_but_not_its_input_or_notes():
     shrink()
-    Path("shrunk/notes").write_text(MINE)
+    added = [Path("shrunk", name) for name in ("notes", "logs/mine.log", "history/deep/mine")]
+    for path in added:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(MINE)
     Path("shrunk/explanation.json").write_text("of the earlier plan")
     shrink("shrunk.json")
-    assert Path("shrunk/notes").read_text() == MINE
+    assert all(path.read_text() == MINE for path in added)
     assert not Path("shrunk/explanation.json").exists()
     assert {entry.name for entry in Path().iterdir()} == {"bug.json", "shrunk", "shrunk.json", "test_shrunk.py", LIST}
     with pytest.raises(UserError, match="holds the input"):
         shrink("shrunk/plan.json", out=".")
+
+
+def record_with_logs(run, *names):
+    with replacing_run(run):
+        (run / "logs").mkdir(parents=True)
+        (run / "plan.json").write_text("{}")
+        (run / "env.json").write_text(json.dumps({"python": "", "machine": "", "packages": {}}))
+        for name in names:
+            (run / "logs" / name).write_text("recorded")
+
+
+@pytest.mark.parametrize(
+    ("has_list", "mine", "in_run", "beside"),
+    [
+        pytest.param(True, "notes", {"new", "notes"}, set(), id="added file"),
+        pytest.param(True, "new", {"new"}, {"new"}, id="the new run needs its name"),
+        pytest.param(False, "notes", {"new"}, {"old", "notes"}, id="nothing shows who wrote what"),
+    ],
+)
+def test_replacing_a_run_removes_only_the_logs_that_it_recorded(tmp_path, has_list, mine, in_run, beside):
+    run = tmp_path / "shrunk"
+    record_with_logs(run, "old")
+    (run / "logs" / mine).write_text(MINE)
+    (run / "data/explained").mkdir(parents=True)
+    add_to_record(run, run / "data/explained")
+    if not has_list:
+        (run / RECORDED_FILES).unlink()
+    for _ in range(2):
+        record_with_logs(run, "new")
+    assert {log.name for log in run.glob("logs/*")} == in_run
+    assert {log.name for log in tmp_path.glob("shrunk.earlier-*/logs/*")} == beside
+    assert not (run / "data").exists()
+    assert MINE in [log.read_text() for log in tmp_path.glob("*/logs/*")]
 
 
 @needs_boxes

@@ -53,6 +53,7 @@ from harness.failures.reproducing.replay import changed_programs
 from harness.plugins.registry import plugin_for
 from harness.record.explanation import Explanation
 from harness.record.observations import DISK_AT_START, read_observations
+from harness.record.replacing import add_to_record
 from harness.record.store import read_environment
 from harness.systems.loading.from_plan import named_system, system_of
 from harness.systems.loading.hooks import node_roles, trusted_names
@@ -284,6 +285,7 @@ def _keep_disk(node: str, replay: Path, run: Path, clues: Clues) -> None:
         shutil.rmtree(run / name, ignore_errors=True)
         (run / name).parent.mkdir(exist_ok=True)
         shutil.move(replay / DISK_AT_START, run / name)
+        add_to_record(run, run / name)
     except OSError as error:
         clues.notes.append(f"The disk that {node} started with could not be kept: {error.strerror}.")
     else:
