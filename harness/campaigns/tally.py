@@ -128,7 +128,7 @@ class CampaignResult(msgspec.Struct):
     def verdict(self) -> Verdict:
         """FAIL if a finding is not known, also if it was inherited and still fails.
 
-        PASS only if the campaign was complete, had no ERROR, and most runs were conclusive.
+        PASS only if the campaign was complete, had no ERROR, most runs were conclusive, and none saw a possible bug.
         """
         return Verdict(campaign_verdict(self))
 

@@ -3,7 +3,7 @@
 from collections import Counter
 from typing import Any
 
-from harness.record.excuses import BROKEN_DEPENDENCY, DATA_ELSEWHERE, UNCONFIRMED_IMAGE, WITHHELD
+from harness.record.excuses import BROKEN_DEPENDENCY, DATA_ELSEWHERE, UNCONFIRMED_IMAGE, WITHHELD, suspicion
 
 RUNNING = "running"
 KILLED = "killed"
@@ -20,7 +20,7 @@ def campaign_verdict(campaign: Any) -> str:
     if campaign.trouble or "ERROR" in undecided:
         return "ERROR"
     mostly_inconclusive = 2 * undecided.get("INCONCLUSIVE", 0) >= campaign.runs
-    is_in_doubt = _unconfirmed(campaign) or _withheld_rules(campaign) or _has_missed_data(campaign)
+    is_in_doubt = _unconfirmed(campaign) or suspicion(campaign.excused) or _has_missed_data(campaign)
     return "INCONCLUSIVE" if campaign.interrupted or mostly_inconclusive or is_in_doubt else "PASS"
 
 
@@ -37,8 +37,7 @@ def campaign_sentence(campaign: Any) -> str:
         prefix = "interrupted: " if campaign.phase == FINISHED else f"{campaign.phase}: "
     if campaign.findings or campaign.earlier_findings:
         prefix += f"{_counted_findings(campaign)}; "
-    withheld = ", ".join(_withheld_rules(campaign))
-    doubt = withheld and f"a violation of {withheld} was seen, but could not be counted"
+    doubt = _doubt(campaign)
     if campaign.failures:
         return f"{prefix}{campaign.failures:,} of {runs} broke a rule{doubt and f'; {doubt}'}{others}"
     if doubt:
@@ -64,8 +63,13 @@ def _has_missed_data(campaign: Any) -> bool:
     return any(excuse.rule == DATA_ELSEWHERE for excuse in campaign.excused)
 
 
-def _withheld_rules(campaign: Any) -> list[str]:
-    return [incident.symptom for excuse in campaign.excused if excuse.rule == WITHHELD for incident in excuse.incidents]
+def _doubt(campaign: Any) -> str:
+    withheld = (incident for excuse in campaign.excused if excuse.rule == WITHHELD for incident in excuse.incidents)
+    if rules := ", ".join(incident.symptom for incident in withheld):
+        return f"a violation of {rules} was seen, but could not be counted"
+    if excuse := suspicion(campaign.excused):
+        return f"a run may have seen a bug, but could not prove it ({excuse.rule})"
+    return ""
 
 
 def _counted_findings(campaign: Any) -> str:

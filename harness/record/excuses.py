@@ -22,6 +22,8 @@ class Rule(NamedTuple):
     """Whether it is so likely to hide a bug that it is shown directly below the verdict."""
     is_routine: bool = False
     """Whether most runs need it, so that the terminal only counts it."""
+    is_suspicious: bool = False
+    """Whether one such run keeps a whole campaign or retest from a PASS, because it may have seen a bug."""
 
 
 BROKEN_DEPENDENCY = "outage/broken-dependency"
@@ -29,8 +31,10 @@ DATA_ELSEWHERE = "fault/data-elsewhere"
 ROLE_WITHOUT_STEPS = "unchecked/role"
 STEP_IN_DOUBT = "unchecked/step-in-doubt"
 SUSPICIOUS_STEP = "vote/suspicious-step"
+STUCK_LEARNER = "unconfirmed/stuck-learner"
 UNCONFIRMED_EXIT = "exit/unconfirmed"
 UNCONFIRMED_IMAGE = "unconfirmed/crash-image"
+UNFINISHED_PROOF = "unconfirmed/no-order"
 UNLEARNED_INSTANCE = "state/unlearned-instance"
 WITHHELD = "unconfirmed/violation"
 RULES = {
@@ -71,9 +75,10 @@ RULES = {
     UNCONFIRMED_EXIT: Rule(
         "an exit or a panic",
         "`exit/io-error`, `exit/dependency`, `exit/clean` or `exit/failed-start` may apply, but neither the record nor "
-        "the process's last lines show the cause",
+        "the process's last lines show the cause. The whole campaign is then inconclusive",
         is_inconclusive=True,
         is_warning=True,
+        is_suspicious=True,
     ),
     "exit/failed-start": Rule(
         "an exit with an error code after a restart",
@@ -222,6 +227,22 @@ RULES = {
         "run was aborted. The whole campaign is then inconclusive",
         is_inconclusive=True,
         is_warning=True,
+        is_suspicious=True,
+    ),
+    UNFINISHED_PROOF: Rule(
+        "a result that no order explains, of those that the check of a specification has tried",
+        "the check reached its limit of steps before it had tried them all. The whole campaign is then inconclusive",
+        is_inconclusive=True,
+        is_warning=True,
+        is_suspicious=True,
+    ),
+    STUCK_LEARNER: Rule(
+        "a healthy learner that [stops logging values](../reference/checkers.md#agreement) for longer than `recovery_s` "
+        "without a fault, and until the end",
+        "the system has no `digest`, so the learner may have caught up in silence. The whole campaign is then inconclusive",
+        is_inconclusive=True,
+        is_warning=True,
+        is_suspicious=True,
     ),
     "unchecked/changes": Rule(
         "acknowledged changes that were [not read back](../reference/verdicts.md#coverage)",
@@ -333,6 +354,11 @@ def from_seed(excuse: Excuse, seed: int) -> Excuse:
 def voiding(excuses: Iterable[Excuse]) -> Excuse | None:
     """The first excuse that leaves a run without a verdict. Its example says why."""
     return next((excuse for excuse in excuses if KNOWN[excuse.rule].is_inconclusive), None)
+
+
+def suspicion(excuses: Iterable[Excuse]) -> Excuse | None:
+    """The first excuse for something that may be a bug. Runs that pass do not outweigh it."""
+    return next((excuse for excuse in excuses if KNOWN[excuse.rule].is_suspicious), None)
 
 
 def in_one_run(excuses: Iterable[Excuse]) -> tuple[Excuse, ...]:

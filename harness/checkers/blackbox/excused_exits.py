@@ -119,8 +119,12 @@ def _rule_for_io_error(case: Case, stop: Stop) -> str:
     error = disk_faults.met_io_error(case, stop.process, stop.time_ns)
     if error is None:
         return ""
-    if _names_io_error(case, stop, error.time_ns):
+    if _names_io_error(case, stop):
         return "exit/io-error"
+    if _exits_after_logging(case, stop, error.time_ns):
+        later_calls = _calls_at(case, stop.process, error.time_ns + _STOPPING_NS, stop.time_ns)
+        has_gone_on = any(call.type == "ok" for call in later_calls)
+        return UNCONFIRMED_EXIT if has_gone_on else "exit/io-error"
     if not error.is_exact and (logged := _logged_io_errors(case, stop, stop.time_ns - _STOPPING_NS)):
         error = error._replace(time_ns=case.started_ns + logged[-1].time_ns, is_exact=True)
     decided_ns = _decided_ns(case, stop, error.time_ns)
@@ -131,14 +135,16 @@ def _rule_for_io_error(case: Case, stop: Stop) -> str:
     return UNCONFIRMED_EXIT if error.has_exited or stop.code is not None else ""
 
 
-def _names_io_error(case: Case, stop: Stop, error_ns: int) -> bool:
-    """A crash must name it in its own message. An exit may follow a line that names it, if no write has worked since."""
+def _names_io_error(case: Case, stop: Stop) -> bool:
     texts = [_message(case, stop), stop.output if stop.code is None else ""]
     raised = python_tracebacks.last_raised(_last_words(case, stop))
     while raised := raised and raised.earlier:
         texts.append(raised.text)
-    if any(map(disk_faults.DISK_ERROR.search, texts)):
-        return True
+    return any(map(disk_faults.DISK_ERROR.search, texts))
+
+
+def _exits_after_logging(case: Case, stop: Stop, error_ns: int) -> bool:
+    """Whether an exit that is no crash follows a line that names the error, and no write has worked since."""
     is_exit = stop.code is not None or runtime_errors.is_abort_of_child(stop.output)
     has_written = first_write_ns(case, node_of(stop.process), error_ns) < stop.time_ns
     return is_exit and not has_written and bool(_logged_io_errors(case, stop, error_ns - _LOGGING_NS))

@@ -10,6 +10,7 @@ from typing import NamedTuple
 from harness.checkers.blackbox.damaged_disks import lasting_damage
 from harness.checkers.blackbox.facts import left_broken, node_roles, removals, tested_nodes
 from harness.checkers.blackbox.logged_values import LoggedValues, node_of_learner, with_role
+from harness.checkers.blackbox.quiet_stalls import long_quiet_periods
 from harness.checkers.case import Case
 
 
@@ -17,6 +18,8 @@ class Lag(NamedTuple):
     text: str
     has_stopped: bool
     """Whether the learner was behind at the final heal, and has not caught up although its node was healthy."""
+    seems_stuck: bool = False
+    """Whether it has also stayed behind through a quiet period that outlasts the recovery time."""
 
 
 def lags(case: Case, learned: LoggedValues) -> Iterator[Lag]:
@@ -28,9 +31,20 @@ def lags(case: Case, learned: LoggedValues) -> Iterator[Lag]:
         if newest:
             since_ns = case.started_ns + learned.first[newest[-1]].evidence.time_ns
             has_stopped = since_ns < (case.healed_ns or 0) and _is_healthy(case, node_of_learner(learner))
-            yield Lag(f"{name} is {len(newest):,} behind", has_stopped)
+            seems_stuck = has_stopped and learner in learned.known and _has_had_time(case, learned, newest)
+            yield Lag(f"{name} is {len(newest):,} behind", has_stopped, seems_stuck)
         elif missed:
             yield Lag(f"{name} skipped {len(missed):,}", has_stopped=False)
+
+
+def _has_had_time(case: Case, learned: LoggedValues, missed: list[str]) -> bool:
+    """Whether the others went on learning for longer than the recovery time, without a fault.
+
+    A key that only one node has logged does not count, because perhaps only a leader prints this line.
+    """
+    shared = (key for key in missed if sum(key in keys for keys in learned.known.values()) > 1)
+    times_ns = [case.started_ns + learned.first[key].evidence.time_ns for key in shared]
+    return bool(times_ns and long_quiet_periods(case, (min(times_ns), max(times_ns))))
 
 
 def _silent_nodes(case: Case, learned: LoggedValues) -> list[str]:

@@ -46,7 +46,7 @@ from harness.checkers.printed_steps import (
 )
 from harness.checkers.recording import Recording, shortened
 from harness.checkers.withholding import withholding_excuse
-from harness.record.excuses import WITHHELD, Excuse, in_one_run
+from harness.record.excuses import RULES, STUCK_LEARNER, Excuse, in_one_run, notable
 from harness.record.line_matches import swallows_another
 from harness.record.log_lines import LONGEST_WHOLE_LINE, LogLine
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
@@ -134,8 +134,8 @@ class _Check:
     def _conclude(self) -> CheckResult:
         stats: dict[str, Any] = {"matched_lines": dict(self._matched), "compared": self._compared}
         if self._gaps and not self._violations:
-            withheld = in_one_run(excuse for excuse in self._excused if excuse.rule == WITHHELD)
-            return CheckResult(NAME, Verdict.INCONCLUSIVE, self._gaps[0], stats=stats, about=ABOUT, excused=withheld)
+            doubts = in_one_run(excuse for excuse in self._excused if RULES[excuse.rule].is_suspicious)
+            return CheckResult(NAME, Verdict.INCONCLUSIVE, self._gaps[0], stats=stats, about=ABOUT, excused=doubts)
         parts = self._tested + self._untested
         if self._compared:
             coverage = Coverage(self._compared, self._instances, "instances")
@@ -222,7 +222,15 @@ class _Check:
         if not self._is_whole_run:
             return []
         found = sorted(lags(self._case, learned), key=lambda lag: not lag.has_stopped)
-        if stopped := [lag.text for lag in found[:MAX_NAMED_LAGS] if lag.has_stopped]:
+        stuck = [lag.text for lag in found if lag.seems_stuck]
+        if stuck and not declared(self._case).digest:
+            text = (
+                f"a learner seems stuck on {name!r}: at the end, {joined(stuck[:MAX_NAMED_LAGS])}. "
+                "Define `digest`, which shows whether it has caught up without printing"
+            )
+            self._gaps.append(text)
+            self._excused.append(notable(STUCK_LEARNER, text, name))
+        elif stopped := [lag.text for lag in found[:MAX_NAMED_LAGS] if lag.has_stopped]:
             text = f"a learner does not catch up on {name!r}: at the end, {joined(stopped)}"
             self._excused.append(Excuse("state/learner-behind", text))
         texts = [lag.text for lag in found[:MAX_NAMED_LAGS]]

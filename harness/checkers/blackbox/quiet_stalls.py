@@ -38,10 +38,7 @@ class _Stall(NamedTuple):
 def first_stall(case: Case, healed_ns: int) -> list[Violation]:
     """At most one violation."""
     limit_ns = _limit_ns(case)
-    if healed_ns - case.started_ns <= limit_ns:
-        return []
-    _, quiet = split([(case.started_ns, healed_ns)], merged(_disturbances(case)))
-    long_periods = (period for period in quiet if period[1] - period[0] > limit_ns)
+    long_periods = long_quiet_periods(case, (case.started_ns, healed_ns))
     stall = next((stall for period in long_periods for stall in _stalls(case, period, limit_ns)), None)
     if stall is None:
         return []
@@ -51,6 +48,15 @@ def first_stall(case: Case, healed_ns: int) -> list[Violation]:
         f"fault was active and {len(stall.attempts):,} were tried; the system has {planned_span(limit_ns)} to recover"
     )
     return [Violation(RULE, text, begin_ns + limit_ns, agents=stall.agents, operations=(stall.attempts[0].as_dict(),))]
+
+
+def long_quiet_periods(case: Case, within: Period) -> list[Period]:
+    """The quiet parts of that period that outlast the recovery time."""
+    limit_ns = _limit_ns(case)
+    if within[1] - within[0] <= limit_ns:
+        return []
+    _, quiet = split([within], merged(_disturbances(case)))
+    return [period for period in quiet if period[1] - period[0] > limit_ns]
 
 
 def _limit_ns(case: Case) -> int:

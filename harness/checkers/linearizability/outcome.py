@@ -12,6 +12,7 @@ from harness.checkers.linearizability.models import Model
 from harness.checkers.linearizability.own.adapter import Adapter
 from harness.checkers.linearizability.result import Result
 from harness.consistency_levels import WEAK
+from harness.record.excuses import UNFINISHED_PROOF, notable
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.workloads.specified.calls import is_call
 
@@ -36,6 +37,9 @@ def to_check_result(
     if result.legal is not False:
         verdict = Verdict.PASS if result.legal or coverage.unreadable else Verdict.INCONCLUSIVE
         checked = CheckResult(name, verdict, result.sentence, (), stats, about, coverage=coverage)
+        if result.legal is None and "suspect" in result.stats:
+            doubt = notable(UNFINISHED_PROOF, result.sentence, str(result.stats["suspect"]))
+            checked = msgspec.structs.replace(checked, excused=(doubt,))
         return derive_verdict(checked) if coverage.total else checked
     more: dict[str, Any] = (details or {}) | result.details
     if result.states:

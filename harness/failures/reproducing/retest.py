@@ -21,7 +21,7 @@ from harness.failures.reproducing.variations import Variation, Variations, why_u
 from harness.findings.finding import STEP_IS_GONE
 from harness.findings.signature import Signature
 from harness.findings.symptoms import Failure, are_wrong_data, is_similar, title
-from harness.record.excuses import WITHHELD
+from harness.record.excuses import Excuse, suspicion
 from harness.record.results import EXIT_CODES, Verdict, worst
 from harness.record.safety import is_safety_rule
 from harness.stored.plans import no_proof_of_fix
@@ -135,7 +135,7 @@ class Retest:
         self._on_other_failure = on_other_failure
         self._examples: dict[str, Failure] = {}
         """Rule -> its first failure, for the plan's bug, each other violation of safety, and one other failure."""
-        self._withheld = ""
+        self._suspicion: Excuse | None = None
         self._errors: list[str] = []
         self._passed_singles = [0] * self._variations.timings
         self._passed_packs = 0
@@ -244,7 +244,7 @@ class Retest:
             self._on_other_failure(plan, attempt)
         if same or others:
             self._note_examples(plan, attempt, same, others)
-        self._withheld = self._withheld or next((one.example for one in attempt.excused if one.rule == WITHHELD), "")
+        self._suspicion = self._suspicion or suspicion(attempt.excused)
         if same:
             result.failed += 1
         elif others:
@@ -361,8 +361,8 @@ class Retest:
         if result.failed_otherwise:
             text = f"{title(self._measured.symptoms[0])} did not recur, but {result.failed_otherwise} of {variations}"
             return Verdict.INCONCLUSIVE, f"{text} failed in another way. {self._failures()}"
-        if self._withheld:
-            return Verdict.INCONCLUSIVE, f"{self._tally()} But {self._withheld}."
+        if self._suspicion:
+            return Verdict.INCONCLUSIVE, f"{self._tally()} But {self._suspicion.example}."
         if odds.is_enough(self._measured, self._passed, HIGHEST_CHANCE) and not self._variations.has_given_up:
             return self._passing_conclusion()
         text = self._tally()

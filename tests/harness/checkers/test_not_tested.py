@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from harness.record.campaign_verdict import campaign_verdict
-from harness.record.excuses import DATA_ELSEWHERE, Excuse
+from harness.record.excuses import DATA_ELSEWHERE, RULES, Excuse
 from harness.record.results import Verdict
 from harness.record.rows import CHANGED_FILES, NOT_TESTED
 from harness.systems.loading.declared import TRUSTED_NOTE
@@ -42,8 +42,9 @@ def test_missing_fault_decides_the_verdict_if_the_system_needs_it(
     assert ("install the device" in results.sentence) == (verdict is Verdict.INCONCLUSIVE)
 
 
-@pytest.mark.parametrize(("rule", "verdict"), [(DATA_ELSEWHERE, "INCONCLUSIVE"), ("fault/no-effect", "PASS")])
-def test_one_run_with_data_elsewhere_leaves_its_campaign_without_a_pass(rule, verdict):
+@pytest.mark.parametrize("rule", RULES)
+def test_one_run_keeps_its_campaign_from_a_pass_only_if_it_may_hide_a_bug(rule):
+    verdict = "INCONCLUSIVE" if "unconfirmed" in rule or rule == DATA_ELSEWHERE else "PASS"
     campaign = SimpleNamespace(
         runs=100,
         undecided=[SimpleNamespace(rule="INCONCLUSIVE", count=1)],

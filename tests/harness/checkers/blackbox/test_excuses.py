@@ -150,11 +150,16 @@ def child_must_have_named_the_io_error_before_it_aborted(run, text):
 
 
 @edge("exit/io-error", "crash/unprovoked", "read", "write")
-def orderly_exit_must_not_have_written_since_it_logged_the_error(run, served):
+def orderly_exit_must_not_have_written_since_it_logged_the_error(run, served, at=3):
     handles_error(run)
     run.log(2.5, "n2", "ERROR append: No space left on device")
-    run.op(3.5, "n2", served, "v1" if served == "write" else None)
+    run.op(at, "n2", served, "v1" if served == "write" else None)
     exits_after_error(run, 6, "FATAL stopped", error_at=2.5)
+
+
+@edge("exit/unconfirmed", "crash/unprovoked", "read", "write")
+def node_that_goes_on_serving_reads_was_not_shutting_down(run, served):
+    orderly_exit_must_not_have_written_since_it_logged_the_error(run, served, at=5)
 
 
 @edge("exit/unconfirmed", "crash/unprovoked", 2.5, 4.5)

@@ -164,7 +164,7 @@ def test_verdict_and_campaign_count_the_instances_of_two_learners(tmp_path, seed
         node = draw.choice(NODES[:2])
         agent = draw.choice("ab")
         key = draw.randrange(8)
-        run.log(second, node, f"{agent} applied {key}: v{key}", incarnation=1 + second // 5)
+        run.log(second / 100, node, f"{agent} applied {key}: v{key}", incarnation=1 + second // 5)
         learners.setdefault(key, set()).add((node, agent))
     compared = sum(len(names) > 1 for names in learners.values())
     check = run.check("agreement")
@@ -174,18 +174,18 @@ def test_verdict_and_campaign_count_the_instances_of_two_learners(tmp_path, seed
 
 
 @pytest.mark.parametrize(
-    ("role", "keys", "named", "warns"),
+    ("role", "keys", "named", "excuse"),
     [
-        ("learner", (1, 2, 22), "", False),
-        ("learner", (1, 22), "learner n3 skipped 1", False),
-        ("learner", (1, 2), "learner n3 is 1 behind", False),
-        ("learner", (1,), "learner n3 is 2 behind", True),
-        ("learner", (), "learner n3 is 3 behind", True),
-        ("acceptor", (), "", False),
+        ("learner", (1, 2, 22), "", ""),
+        ("learner", (1, 22), "learner n3 skipped 1", ""),
+        ("learner", (1, 2), "learner n3 is 1 behind", ""),
+        ("learner", (1,), "learner n3 is 2 behind", "unconfirmed/stuck-learner"),
+        ("learner", (), "learner n3 is 3 behind", "state/learner-behind"),
+        ("acceptor", (), "", ""),
     ],
 )
 @guilty_twin("state/learner-behind")
-def test_learner_that_falls_behind_is_named(tmp_path, role, keys, named, warns):
+def test_learner_that_falls_behind_is_named(tmp_path, role, keys, named, excuse):
     run = Run(tmp_path, ENTRY)
     run.note(-2, ROLES_NOTE, n1="learner", n2="learner", n3=role)
     for second in (1, 2, 22):
@@ -194,7 +194,29 @@ def test_learner_that_falls_behind_is_named(tmp_path, role, keys, named, warns):
     check = run.check("agreement")
     assert named in check.summary
     assert ("n3" in check.summary) == bool(named)
-    assert [excuse.rule for excuse in check.excused] == ["state/learner-behind"] * warns
+    assert [one.rule for one in check.excused] == ([excuse] if excuse else [])
+
+
+@pytest.mark.parametrize(
+    ("others", "paused_until", "last", "is_stuck"),
+    [
+        pytest.param(NODES[:2], 2, "", True, id="silent for good"),
+        pytest.param(NODES[:2], 19, "", False, id="no time without a fault"),
+        pytest.param(NODES[:2], 2, "applied 20: a", False, id="back after a snapshot"),
+        pytest.param(NODES[:1], 2, "", False, id="only the leader prints"),
+    ],
+)
+@guilty_twin("unconfirmed/stuck-learner")
+def test_learner_that_stays_silent_without_a_fault_does_not_pass(tmp_path, others, paused_until, last, is_stuck):
+    run = Run(tmp_path, ENTRY)
+    run.fault("pause", 1.5, paused_until, "n3")
+    for second in range(1, 21):
+        for node in NODES if second == 1 else others:
+            run.log(second, node, f"applied {second}: a")
+    run.log(20, "n3", last)
+    check = run.check("agreement")
+    assert check.verdict is (Verdict.INCONCLUSIVE if is_stuck else Verdict.PASS)
+    assert ("unconfirmed/stuck-learner" in [excuse.rule for excuse in check.excused]) == is_stuck
 
 
 def test_truncated_log_does_not_pass(tmp_path):

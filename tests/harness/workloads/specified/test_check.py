@@ -9,12 +9,17 @@ from decimal import Decimal
 import pytest
 
 from harness import ANY, Specification, UserError, invariant, operation, unique
+from harness.checkers.linearizability.choice import make_model
+from harness.checkers.linearizability.history import History
+from harness.checkers.linearizability.outcome import to_check_result
 from harness.checkers.linearizability.specified import model
 from harness.checkers.linearizability.specified.invocations import thaw
 from harness.checkers.linearizability.specified.repairs import Step
 from harness.checkers.linearizability.specified.witness import Witness
+from harness.record.excuses import suspicion
 from harness.workloads.equality.results import matches
 from harness.workloads.specified.values import plain, raised
+from tests.guilty_twins import guilty_twin
 from tests.harness.workloads.specified.simulated import check, history_of, simulate
 from tests.harness.workloads.specified.specifications import Bank, Hotel, Job, Jobs, NotFound, Orders, Queue, Tickets
 
@@ -157,6 +162,17 @@ def test_check_that_grows_too_large_is_inconclusive_and_says_how_to_split_it(mon
     assert result.legal is None
     assert "key()" in result.sentence
     assert result.stats["suspect"] == "take"
+
+
+@guilty_twin("unconfirmed/no-order")
+@pytest.mark.parametrize(("unanswered", "verdict"), [(12, "INCONCLUSIVE"), (1, "FAIL")])
+def test_unexplained_result_is_a_suspicion_until_all_orders_are_tried(monkeypatch, unanswered, verdict):
+    monkeypatch.setattr(model, "EFFORTS", ((100, 500),))
+    puts = [(at, None, "put", {"item": f"v{at}"}, None) for at in range(unanswered)]
+    result = check(Queue, history_of(*puts, (20, 21, "take", {}, "nobody put this")))
+    checked = to_check_result(result, History([]), make_model("register"))
+    assert checked.verdict == verdict
+    assert bool(suspicion(checked.excused)) == (verdict == "INCONCLUSIVE")
 
 
 @pytest.mark.slow
