@@ -1,7 +1,7 @@
 """Finds out whether register values of a size can be written and read back, before the search uses that size.
 
 A client or a schema with a fixed limit may cut large values short, which is no bug of the system. So a trial has a key
-of its own, and its read is not part of the history.
+of its own, and its read joins the history only if the value was not cut short, but lost or changed.
 """
 
 import threading
@@ -47,6 +47,8 @@ class SizeTrials:
         was_written = self._clients.ask(client, write, time.monotonic_ns()).type == "ok"
         if was_written and self._reads_back(client, write):
             self._passed.append(surge)
+        elif was_written and self._is_lost_or_changed(client, write):
+            self._clients.ask(client, Request("read", write.key), time.monotonic_ns())
         client.replaced = True
         close(client.connection)
 
@@ -57,3 +59,11 @@ class SizeTrials:
                 return True
             time.sleep(RETRY_S)
         return False
+
+    def _is_lost_or_changed(self, client: Client, write: Request) -> bool:
+        """Ask on a new connection, because the old one may still carry the rest of a long message."""
+        close(client.connection)
+        client.connection = None
+        read = self._clients.caller.call(client, Request("read", write.key))
+        is_cut_short = isinstance(read.answer, str) and str(write.value).startswith(read.answer)
+        return read.type == "ok" and not is_cut_short

@@ -13,6 +13,7 @@ from harness.examples import my_store
 from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
 from harness.runs.system_plan import PlanOptions, plan_for
+from harness.workloads.register import trial_key
 from nemesis.faults.clients import READ_BACK
 from nemesis.plan import SECOND, Fault
 
@@ -79,6 +80,22 @@ def test_size_trial_notices_a_client_that_cuts_values_short_and_does_not_fail_th
     assert [fault.evidence.get(READ_BACK) for fault in done.results.faults[:3]] == [True, False, None]
     values = [row.value for row in RecordedRun(done.directory).history() if row.f == "write" and row.type == "ok"]
     assert sum(len(value) == 400 for value in values) > 5
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")
+@pytest.mark.parametrize(
+    "long_write", [pytest.param("None", id="lost"), pytest.param('self.ask("write", key, value[1:])', id="changed")]
+)
+def test_size_trial_fails_a_store_that_spoils_an_acknowledged_value(tmp_path: Path, long_write: str) -> None:
+    file = tmp_path / "store.py"
+    write = 'self.ask("write", key, value)'
+    file.write_text(Path(my_store.__file__).read_text().replace(write, f"{long_write} if value[500:] else {write}"))
+    trial = Fault("surge", "all", at_ns=0, duration_ns=SECOND // 2, params={"value_bytes": 600, "trial": 1})
+    plan = plan_for(PlanOptions(str(file), seed=1, nodes=1, rate=20, duration_ns=SECOND, kinds=()))
+    results = execute(replace(plan, faults=(trial,)), tmp_path, backend="virtual", report=False).results
+    assert results.verdict == "FAIL"
+    assert trial_key(1) in results.sentence
 
 
 @pytest.mark.slow
