@@ -10,6 +10,8 @@ from harness.text.times import instant
 from reports.wording import count, printed, shown
 
 MAX_FRAMES = 3
+MAX_REPLY_FRAMES = 6
+"""For a wrong reply. Its innermost frames are the transport, and the line that decided on it comes after them."""
 LEFT_COLUMN_WIDTH = 24
 MAX_TEXT = 320
 MAX_SENTENCE = 600
@@ -78,7 +80,7 @@ def broken_rule(event: Event) -> str:
 def place_of(event: Event) -> str:
     """A column has room for one frame, and for its caller in another package."""
     if not event.column:
-        return short_stack(event.stack)
+        return short_stack(event.stack, MAX_REPLY_FRAMES if event.is_key and event.peer else MAX_FRAMES)
     own = [frame for frame in event.stack if frame.is_own]
     return short_stack(event.stack, len({PurePosixPath(frame.file).parent for frame in own[:2]}) or 1)
 

@@ -32,6 +32,12 @@ These find the roots, on which the violation depends directly:
     links.py         what a node that stays behind is no longer sent
     stuck.py         what nodes wait for in an outage; waiting.py has their threads
 
+These add what a reader needs to find the faulty line:
+
+    replies.py      which node has answered a call, and the reply whose stack to take
+    value_lines.py  the nodes' lines with the blamed value, and the snapshots between them
+    instances.py    the instances of the log that the value was in
+
 side_by_side.py explains an application by its requests instead:
 
     struck_requests.py     the request that each fault has met, and work that has stopped

@@ -2,6 +2,7 @@
 
 import dataclasses
 import shutil
+from collections.abc import Hashable
 from contextlib import suppress
 from functools import partial
 from itertools import chain
@@ -32,6 +33,7 @@ from harness.failures.explaining.links import examine_links
 from harness.failures.explaining.proof import add_proof, add_states, add_triggers
 from harness.failures.explaining.replacements import add_outdated_replacement, add_unsynced_replacement
 from harness.failures.explaining.replayer import Replayer, is_exact
+from harness.failures.explaining.replies import reply_clues, who_answered, with_replies
 from harness.failures.explaining.restarts import add_restarts
 from harness.failures.explaining.role_names import with_role_names
 from harness.failures.explaining.scene import Scene
@@ -45,6 +47,7 @@ from harness.failures.explaining.trail import follow_values
 from harness.failures.explaining.trials import passes_without, tested
 from harness.failures.explaining.undone_changes import add_undone_change
 from harness.failures.explaining.unusual_disk import describe_unusual_disk
+from harness.failures.explaining.value_lines import value_lines
 from harness.failures.explaining.waiting import add_waiting
 from harness.failures.explaining.walk import walk
 from harness.failures.reproducing.backend_choice import deterministic_backend
@@ -158,6 +161,7 @@ def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, not
         taken = take_stacks(subject, evidence, account.proposal_clues(), replay, replayer)
         return _of_dispute(account, taken, replayer, notes)
     if _application_roles(subject.plan) and (drawn := SideBySide(subject, replay).draw()):
+        subject = with_replies(Scene(subject, evidence))
         return _with_requests(
             subject, drawn, take_stacks(subject, evidence, drawn.clues, replay, replayer), replayer, notes
         )
@@ -169,6 +173,7 @@ def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, not
                 subject = following
                 replay = again
                 evidence = read_evidence(again, subject)
+    subject = with_replies(Scene(subject, evidence))
     scene = Scene(subject, evidence)
     roots = _roots(scene, notes)
     clues = walk(scene, roots)
@@ -180,6 +185,7 @@ def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, not
     roots.summary[:0] = describe_aimed_calls(subject, weighted, partial(passes_without, subject, replayer))
     for sentence in describe_unusual_disk(subject, weighted, replayer):
         roots.summary.insert(MAX_SUMMARY - 1, sentence)
+    clues = _heaviest([*clues, *reply_clues(scene), *value_lines(scene, roots)])
     clues = without_harmless_restarts(clues, weighted) + FaultLines(subject).clues(weighted)
     if subject.is_crash and subject.nodes and len(evidence.starts(subject.nodes[0])) > 1:
         _keep_disk(subject.nodes[0], replay, run, roots)
@@ -193,6 +199,14 @@ def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, not
     events = [clue.event for clue in (*selection.shown, *selection.more)]
     sources = find_sources(replayer.plan, events, chain.from_iterable(taken.stacks.values()), roots.notes)
     return replace(_assemble(subject, roots, selection, replayer, exact=not notes), sources=sources)
+
+
+def _heaviest(clues: list[Clue]) -> list[Clue]:
+    """One clue for each fact."""
+    heaviest: dict[Hashable, Clue] = {}
+    for clue in sorted(clues, key=lambda clue: -clue.weight):
+        heaviest.setdefault(clue.identity, clue)
+    return list(heaviest.values())
 
 
 class _Account(Protocol):
@@ -302,6 +316,8 @@ def _assemble(subject: Subject, roots: Clues, selection: Selection, replayer: Re
     headline = without_faults(subject.violation.sentence)
     if roots.knows_copies:
         headline = headline.replace(MAY_BE_LOST, "")
+    if answerer := who_answered(subject):
+        headline = f"{headline.rstrip('.')}. {answerer}"
     if subject.is_crash and subject.symptom.message and subject.symptom.place:
         headline += f" Its stack trace points to {subject.symptom.place}."
     return Explanation(

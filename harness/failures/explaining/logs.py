@@ -41,13 +41,13 @@ class Logs:
         lines = [line for line in own if line.text.strip() and not _STACK_TRACE.match(line.text)][-MAX_LINES:]
         self._lines: dict[str, list[LogLine]] = defaultdict(list)
         by_kind: dict[str, list[LogLine]] = defaultdict(list)
-        load = {*subject.writes, *(op.key for op in subject.run.history)}
+        self._load = {*subject.writes, *(op.key for op in subject.run.history)}
         load_balance: Counter[str] = Counter()
         for line in lines:
             self._lines[line.node].append(line)
             kind = kind_of_line(line)
             by_kind[kind].append(line)
-            load_balance[_opening(kind)] += -1 if load.isdisjoint(_WORD.findall(line.text)) else 1
+            load_balance[_opening(kind)] += 1 if self.quotes_load(line) else -1
         most = max(FEW, ROUTINE_SHARE * len(lines), ROUTINE_PER_SECOND * subject.until_ns / SECOND)
         self._changes: dict[str, dict[str, list[LogLine]]] = defaultdict(dict)
         """Node -> kind -> its lines."""
@@ -59,6 +59,10 @@ class Logs:
                 for line in same:
                     self._changes[line.node].setdefault(kind, []).append(line)
                     self._repeats[line.node, log_text(line.text)] += 1
+
+    def quotes_load(self, line: LogLine) -> bool:
+        """Whether it has a key or a value that a client has sent."""
+        return not self._load.isdisjoint(_WORD.findall(line.text))
 
     def between(self, node: str, from_ns: int, until_ns: int) -> list[LogLine]:
         return _between(self._lines[node], from_ns, until_ns)

@@ -1,11 +1,11 @@
 """The violation to explain, and what a replay must watch for it."""
 
 import re
-from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness.checkers.blackbox.facts import declared
 from harness.checkers.case import Case
@@ -16,7 +16,7 @@ from harness.failures.explaining.differences import Difference, differences_in
 from harness.failures.explaining.digests import Digests, digests_until
 from harness.findings.symptoms import CRASH, OUTAGE, failures_in, is_similar
 from harness.plugins.registry import plugin_for
-from harness.record.observations import Moment, Watch
+from harness.record.observations import Message, Moment, Watch
 from harness.record.results import Results, Violation, leading_violation, read_results
 from harness.record.rows import RecordedRun
 from harness.stored.plans import load_plan
@@ -32,6 +32,13 @@ STATES_DIFFER = "agreement/states-differ"
 _LOSES_NOTHING = (Kind.TWICE, Kind.RACE, Kind.REUSED_ID)
 """After these mistakes, no disk has lost a value that could be followed."""
 _WORD = re.compile(r"[A-Za-z]+\d+")
+_UNIQUE_ARGUMENT = re.compile(r"[A-Za-z][A-Za-z_-]*\d+")
+
+
+class Reply(NamedTuple):
+    message: Message
+    asked: str
+    """The node for which the client was made."""
 
 
 @dataclass(frozen=True)
@@ -49,6 +56,10 @@ class Subject:
     """Words in the data that a disk error has hit. The newest value among them is followed."""
     read_back: tuple[Op, ...] = ()
     """The history of a replay that has read every key from every node after the failure."""
+    agreement: tuple[str, ...] = ()
+    """The system file's patterns of that name."""
+    replies: Mapping[tuple[int, int], Reply] = field(default_factory=dict)
+    """By the process and sequence number of a call, as far as a replay has shown them."""
 
     @property
     def zero_ns(self) -> int:
@@ -142,7 +153,9 @@ class Subject:
 
     @cached_property
     def blamed_values(self) -> dict[str, Op]:
-        """The unique values that those calls have brought."""
+        """The unique values that those calls have brought, or that a violation without events names."""
+        if not self.proof:
+            return {value: self.writes[value] for value in self.violation.values[:MAX_VALUES] if value in self.writes}
         own = [(value, op) for op in self.blamed for value in _written_values(op) if self.writes[value] is op]
         return dict(own[:MAX_VALUES])
 
@@ -195,6 +208,7 @@ class Subject:
 
     def _named_values(self) -> Iterator[str]:
         """The words that the violation is about, the most important first."""
+        yield from self.blamed_values
         for difference in self.differences[:1]:
             yield difference.first_missing
             yield str(difference.older_result)
@@ -270,7 +284,9 @@ def subject_of(directory: Path, symptom: Symptom | None = None) -> Subject | Non
             run = Recording(case)
             if any(fields.get("key") in list(case.side_loads) for fields in violation.operations):
                 run.history = [run.operation(call) for call in case.call_of.values()]
-            return Subject(violation, own, run, results, plan, tuple(declared(case).log_events.values()))
+            log_events = tuple(declared(case).log_events.values())
+            agreement = tuple(declared(case).agreement.values())
+            return Subject(violation, own, run, results, plan, log_events, agreement=agreement)
     return None
 
 
@@ -278,7 +294,8 @@ def _written_values(op: Op) -> list[str]:
     """For a call of a specification: each of its arguments that may be a unique value."""
     if not is_call(op.f):
         return [value] if (value := _written_value(op)) else []
-    return [one for one in op.value.values() if isinstance(one, str) and one != op.key and _WORD.fullmatch(one)]
+    texts = (one for one in op.value.values() if isinstance(one, str) and one != op.key)
+    return [one for one in texts if _UNIQUE_ARGUMENT.fullmatch(one)]
 
 
 def _written_value(op: Op) -> str:

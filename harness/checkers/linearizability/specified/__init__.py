@@ -14,4 +14,5 @@ proof.py            the exhaustive search, for any other history in which no leg
 invariants.py       runs the ``@invariant`` methods
 diagnosis/          which mistake of the service would explain a violation
 verdicts.py         puts the outcome into words
+discrepancy.py      says what a long result lacks or repeats
 """

@@ -184,7 +184,7 @@ class SpecifiedModel(Model):
         if not self._repeats(runner, order, witness.dead_end):
             raise _unrepeatable(self.description)
         if not self.explains:
-            return verdicts.mismatch(key, witness.dead_end)
+            return verdicts.mismatch(runner, key, witness.dead_end)
         refused = by_object(self.description, self._history.failed).get(key, [])
         faults = [Fault(*fault) for fault in self._history.faults]
         violation = Violation(

@@ -10,8 +10,10 @@ from harness.checkers.linearizability.result import DIAGNOSIS, EXPECTED, SPECIFI
 from harness.checkers.linearizability.specified.diagnosis.choosing import diagnose
 from harness.checkers.linearizability.specified.diagnosis.mistake import Kind, Mistake
 from harness.checkers.linearizability.specified.diagnosis.timeline import Violation
+from harness.checkers.linearizability.specified.discrepancy import discrepancy
 from harness.checkers.linearizability.specified.invariants import Broken
 from harness.checkers.linearizability.specified.invocations import Invocation
+from harness.checkers.linearizability.specified.listings import unique_arguments
 from harness.checkers.linearizability.specified.repairs import DeadEnd
 from harness.checkers.linearizability.specified.runner import UNSEEN_INTEGER, Choices, Runner
 from harness.workloads.specified.calls import MAX_CHARACTERS, show_value
@@ -20,6 +22,9 @@ from harness.workloads.specified.values import atoms, error_of
 MAX_BLAMED = 3
 VOTES_OF_EVIDENCE = 10
 MAX_UNSEEN_IDS = 10_000
+MAX_COMPARED_BY_EYE = 2
+"""Two lists of up to this length are shown side by side."""
+_NOUNS = {list: "a list", dict: "a dict", str: "a string"}
 
 
 class _NewId:
@@ -27,16 +32,22 @@ class _NewId:
         return "<a new id>"
 
 
-def _mismatch(dead_end: DeadEnd) -> str:
+def _mismatch(runner: Runner, dead_end: DeadEnd) -> str:
     wrong = dead_end.invocation
     if dead_end.size is None:  # the order contradicts real time, so nothing was expected
         return f"{wrong} {wrong.outcome}, which fits at no point between its start and its end"
     if error := error_of(dead_end.expected):
         return f"{wrong} {wrong.outcome}, but the specification expected it to raise {error}"
     chosen = dead_end.applied.chosen if dead_end.applied else ()
-    actual, expected = _differing_parts(wrong.result, _without_invented_ids(dead_end.expected, chosen))
-    outcome = wrong.outcome if error_of(wrong.result) else f"returned {actual}"
-    return f"{wrong} {outcome}, but the specification expected {expected}"
+    expected = _without_invented_ids(dead_end.expected, chosen)
+    concurrent = (one for one in runner.invocations if one.ret >= wrong.call)
+    optional = {value for one in concurrent for value in unique_arguments(one).values()}
+    clause = "" if error_of(wrong.result) else discrepancy(wrong.result, expected, optional)
+    if clause and len(show_value(wrong.result)) > MAX_CHARACTERS // 2:
+        return f"{wrong} returned {_NOUNS[type(wrong.result)]} that {clause}"
+    if clause and type(expected) is list and max(len(wrong.result), len(expected)) > MAX_COMPARED_BY_EYE:
+        return f"{wrong} {wrong.outcome}, which {clause}"
+    return f"{wrong} {wrong.outcome}, but the specification expected {show_value(expected)}"
 
 
 def _without_invented_ids(value: Any, chosen: Choices) -> Any:
@@ -56,42 +67,10 @@ def _expectation(dead_end: DeadEnd) -> str:
     return show_value(_without_invented_ids(dead_end.expected, chosen))
 
 
-def _differing_parts(actual: Any, expected: Any) -> tuple[str, str]:
-    """Both results in full, or if they are long collections, without what they share."""
-    texts = show_value(actual), show_value(expected)
-    if max(map(len, texts)) <= MAX_CHARACTERS // 2 or type(actual) is not type(expected):
-        return texts
-    if type(actual) is dict:
-        shared = {key for key in actual if key in expected and actual[key] == expected[key]}
-        parts = [{key: one[key] for key in one if key not in shared} for one in (actual, expected)]
-    elif type(actual) is list:
-        parts = _without_shared_items(actual, expected)
-    else:
-        return texts
-    if len(parts[0]) == len(actual):
-        return texts
-    return _with_ellipsis(parts[0]), _with_ellipsis(parts[1])
-
-
-def _without_shared_items(actual: list[Any], expected: list[Any]) -> list[Any]:
-    """Both lists without their common items or, if only the order differs, from the first difference on."""
-    counts = Counter(map(repr, actual))
-    counts.subtract(map(repr, expected))
-    if any(counts.values()):
-        return [[item for item in one if counts[repr(item)]] for one in (actual, expected)]
-    first = next((at for at, (one, other) in enumerate(zip(actual, expected, strict=True)) if one != other), 0)
-    return [actual[first:], expected[first:]]
-
-
-def _with_ellipsis(part: Any) -> str:
-    text = show_value(part)
-    return f"{text[0]}…{', ' if part else ''}{text[1:]}"
-
-
-def mismatch(key: str | None, dead_end: DeadEnd) -> Result:
+def mismatch(runner: Runner, key: str | None, dead_end: DeadEnd) -> Result:
     """Like ``illegal``, but without a diagnosis."""
     return Result(
-        False, _mismatch(dead_end), SPECIFICATION, rule="no-state-left", key=key, ops=(dead_end.invocation.op,)
+        False, _mismatch(runner, dead_end), SPECIFICATION, rule="no-state-left", key=key, ops=(dead_end.invocation.op,)
     )
 
 
@@ -115,7 +94,7 @@ def illegal(key: str | None, violation: Violation) -> Result:
     }
     return Result(
         legal=False,
-        sentence=f"{_mismatch(violation.dead_end)}. {mistake.sentence}",
+        sentence=f"{_mismatch(violation.runner, violation.dead_end)}. {mistake.sentence}",
         engine=SPECIFICATION,
         rule="no-state-left",
         key=key,
@@ -160,7 +139,7 @@ def too_large(runner: Runner, key: str | None, dead_end: DeadEnd, queries: set[s
     else:
         advice = "use fewer clients, or keep less in the state"
     sentence = (
-        f"this may be a bug: {_mismatch(dead_end)}. That is the best order that the check found before it reached its "
+        f"this may be a bug: {_mismatch(runner, dead_end)}. That is the best order that the check found before it reached its "
         f"limit of {limit:,} steps, among {len(before):,} calls, of which {unanswered} changes got no answer. "
         f"To split the check, {advice}"
     )

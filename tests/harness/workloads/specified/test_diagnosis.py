@@ -140,7 +140,7 @@ def test_long_results_show_only_their_difference():
     ]
     del titles["6"]
     result = diagnosed(*creates, (200, 205, "all", {}, titles), class_=Tickets)
-    assert "returned {…}, but the specification expected {…, '6': 'title6'}" in result.sentence
+    assert "returned a dict that lacks {'6': 'title6'}" in result.sentence
 
 
 def test_clear_key_names_the_bug_that_an_earlier_key_leaves_in_doubt():

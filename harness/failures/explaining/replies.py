@@ -1,0 +1,98 @@
+"""Which node has really answered a call. The history has only the node for which its client was made.
+
+A client may follow a redirect, or try the next node. The reply is the last message that reached it before it returned.
+"""
+
+import copy
+import dataclasses
+from typing import Any
+
+from msgspec.structs import replace
+
+from harness.checkers.recording import Op
+from harness.failures.explaining.clues import CERTAIN, Clue
+from harness.failures.explaining.evidence import CLIENTS
+from harness.failures.explaining.exchanges import has_word, words_of
+from harness.failures.explaining.scene import Scene
+from harness.failures.explaining.subject import Reply, Subject
+from harness.record.observations import Message
+from harness.workloads.specified.calls import is_call, operation_name
+from nemesis.plan import MILLISECOND
+
+RETURN_NS = MILLISECOND
+"""A call returns within this time after its reply has arrived."""
+
+
+def with_replies(scene: Scene) -> Subject:
+    """The subject with the replies to its calls, each of which is credited to the node that sent it."""
+    subject = scene.subject
+    replies = {}
+    for op in (*subject.operations, *subject.values.values()):
+        if op.type == "ok" and op.node and (message := _reply_to(scene, op)):
+            replies[op.process, op.seq] = Reply(message, op.node)
+
+    def credited(op: Op) -> Op:
+        reply = replies.get((op.process, op.seq))
+        return replace(op, node=reply.message.node) if reply else op
+
+    def credited_event(event: dict[str, Any]) -> dict[str, Any]:
+        reply = replies.get((event["process"], event["seq"])) if event["kind"] == "operation" else None
+        return event | {"node": reply.message.node} if reply else event
+
+    run = copy.copy(subject.run)
+    run.history = list(map(credited, subject.run.history))
+    violation = replace(subject.violation, events=tuple(map(credited_event, subject.violation.events)))
+    return dataclasses.replace(subject, run=run, violation=violation, replies=replies)
+
+
+def _reply_to(scene: Scene, op: Op) -> Message | None:
+    """None if no reply fits, or if replies of several nodes do."""
+    requests = scene.traffic.sent_by(CLIENTS, op.start_ns, op.time_ns)
+    sent: dict[tuple[int, str], bytes] = {}
+    for request in requests:
+        heading = scene.evidence.headings.get(request.number, "").encode()
+        connection = (request.connection, request.peer)
+        sent[connection] = b" ".join([sent.get(connection, b""), heading, request.content or request.preview])
+    words = words_of(op) if is_call(op.f) else [op.key]
+    own = {connection for connection, data in sent.items() if all(has_word(data, word) for word in words)}
+    last = scene.traffic.arrived_at(CLIENTS, max(op.start_ns, op.time_ns - RETURN_NS), op.time_ns)
+    fitting = [one for one in last if (one.connection, one.node) in (own or sent)]
+    if len({one.node for one in fitting}) > 1:  # a redirect may have come just before, but on an earlier request
+        asked_last = max(request.time_ns for request in requests if (request.connection, request.peer) in (own or sent))
+        fitting = [one for one in fitting if (one.arrived_ns or 0) >= asked_last] if _is_alone(scene, op) else fitting
+    return fitting[-1] if len({one.node for one in fitting}) == 1 else None
+
+
+def _is_alone(scene: Scene, op: Op) -> bool:
+    """Whether no other call with the same key has overlapped it."""
+    subject = scene.subject
+    earlier = (one for one in subject.run.history if one.key == op.key and one.start_ns <= op.time_ns)
+    return not any(one is not op and subject.given_up_ns(one) >= op.start_ns for one in earlier)
+
+
+def who_answered(subject: Subject) -> str:
+    """A sentence for the headline about the wrong result, or else about the write whose value is missing."""
+    op = subject.answer or next(iter(subject.blamed_values.values()), None)
+    if op is None or op.type != "ok" or len(subject.run.nodes) == 1 or subject.is_crash or subject.is_outage:
+        return ""
+    name = operation_name(op.f)
+    reply = subject.replies.get((op.process, op.seq))
+    if reply is None:
+        return f"The client of {op.node} made that {name}; which node answered it is not known."
+    if reply.asked != op.node:
+        return f"{op.node} answered that {name}, although the client was made for {reply.asked}."
+    return f"{op.node} answered that {name}." if is_call(op.f) else ""
+
+
+def reply_clues(scene: Scene) -> list[Clue]:
+    """The wrong result as it was sent, and the acknowledgement of a change that is missing. Their stacks say by whom."""
+    subject = scene.subject
+    if subject.is_crash or subject.is_outage:
+        return []
+    missing = [write for value, write in subject.values.items() if value != subject.older_value]
+    clues = []
+    for op in filter(None, (subject.answer, *missing[:1])):
+        if reply := subject.replies.get((op.process, op.seq)):
+            clue = scene.clue(CERTAIN, reply.message, f", in reply to the {operation_name(op.f)}")
+            clues.append(clue._replace(event=replace(clue.event, is_key=True)))
+    return clues
