@@ -42,7 +42,7 @@ from harness.failures.explaining.side_by_side import Drawn, SideBySide
 from harness.failures.explaining.sources import find_sources
 from harness.failures.explaining.stacks import Taken, take_stacks, without_shared_stacks
 from harness.failures.explaining.stuck import examine_outage
-from harness.failures.explaining.subject import STATES_DIFFER, Subject, subject_of
+from harness.failures.explaining.subject import STATES_DIFFER, Subject, subject_of, with_blamed_value
 from harness.failures.explaining.trail import follow_values
 from harness.failures.explaining.trials import passes_without, tested
 from harness.failures.explaining.undone_changes import add_undone_change
@@ -96,6 +96,7 @@ def _explain(plan: Plan, run: Path, symptom: Symptom | None, scratch: Path, prog
     recorded = subject_of(run, symptom) or subject_of(run)
     if recorded is None:
         raise UserError(f"{run} broke no rule, so there is nothing to explain")
+    recorded = with_blamed_value(recorded)
     with TemporaryDirectory(scratch, ".explain-") as directory:
         replayer = Replayer(plan, deterministic_backend(plan), directory, progress)
         try:

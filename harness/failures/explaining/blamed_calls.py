@@ -49,7 +49,7 @@ def follow_blamed_calls(scene: Scene, clues: Clues) -> None:
     op, exchanges = traced[0]
     if subject.mistake == Kind.RACE:
         _add_race(scene, traced, clues)
-    elif len(exchanges) > 1 and subject.mistake != Kind.LOST:
+    elif len(exchanges) > 1 and subject.mistake not in (Kind.LOST, Kind.STALE):
         _add_retry(scene, op, exchanges, clues)
     elif subject.mistake == Kind.TWICE:
         _add_double_recovery(scene, op, exchanges[-1], clues)

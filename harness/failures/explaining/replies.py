@@ -28,7 +28,7 @@ def with_replies(scene: Scene) -> Subject:
     subject = scene.subject
     replies = {}
     for op in (*subject.operations, *subject.values.values()):
-        if op.type == "ok" and op.node and (message := _reply_to(scene, op)):
+        if op.type == "ok" and op.node and (message := reply_to(scene, op)):
             replies[op.process, op.seq] = Reply(message, op.node)
 
     def credited(op: Op) -> Op:
@@ -45,7 +45,7 @@ def with_replies(scene: Scene) -> Subject:
     return dataclasses.replace(subject, run=run, violation=violation, replies=replies)
 
 
-def _reply_to(scene: Scene, op: Op) -> Message | None:
+def reply_to(scene: Scene, op: Op) -> Message | None:
     """None if no reply fits, or if replies of several nodes do."""
     requests = scene.traffic.sent_by(CLIENTS, op.start_ns, op.time_ns)
     sent: dict[tuple[int, str], bytes] = {}

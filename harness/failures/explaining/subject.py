@@ -290,6 +290,19 @@ def subject_of(directory: Path, symptom: Symptom | None = None) -> Subject | Non
     return None
 
 
+def with_blamed_value(subject: Subject) -> Subject:
+    """For digests that differ: the run's wrong result, if that blames a value. A digest cannot say what differs."""
+    if subject.violation.rule != STATES_DIFFER:
+        return subject
+    for violation in subject.results.violations:
+        if DIAGNOSIS in violation.details:
+            symptom = failures_in([violation], subject.run.directory, subject.zero_ns)[0].symptom
+            diagnosed = replace(subject, violation=violation, symptom=symptom)
+            if diagnosed.blamed_values and diagnosed.until_ns <= subject.until_ns:
+                return diagnosed
+    return subject
+
+
 def _written_values(op: Op) -> list[str]:
     """For a call of a specification: each of its arguments that may be a unique value."""
     if not is_call(op.f):

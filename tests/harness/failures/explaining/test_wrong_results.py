@@ -1,0 +1,88 @@
+"""A wrong result leads to the node that sent it, and to what that node did with the blamed value."""
+
+import json
+import shutil
+
+import pytest
+
+import harness
+from harness.checkers.linearizability.specified.discrepancy import discrepancy
+from harness.checkers.recording import Op
+from harness.failures.explaining.replies import reply_to
+from tests.harness.failures.explaining import redirecting
+from tests.harness.failures.explaining.recording import record
+from tests.harness.failures.explaining.test_dependence import MS, message, scene_of
+
+SHAPES = {
+    "list": list,
+    "joined": ",".join,
+    "concatenated": "".join,
+    "nested": lambda values: {"size": len(values), "page": {"items": values}},
+    "records": lambda values: [{"offset": at, "text": value} for at, value in enumerate(values)],
+}
+
+
+@pytest.mark.parametrize("shape", SHAPES.values(), ids=SHAPES)
+@pytest.mark.parametrize(
+    ("returned", "clause"),
+    [
+        ("v1 v2 v3 v2", "has 'v2' twice"),
+        ("v1 v3", "lacks 'v2'"),
+        ("v1", "lacks 'v2'"),
+        ("v1 v2 v3 v9", "should not have 'v9'"),
+        ("v2 v1 v3", "has 'v2' before 'v1'"),
+    ],
+)
+def test_difference_is_named(shape, returned, clause):
+    named = discrepancy(shape(returned.split()), shape(["v1", "v2", "v3"]), optional={"v3"})
+    assert named.removesuffix(" in 'items' in 'page'") == clause
+
+
+@pytest.mark.parametrize(
+    ("other_key", "node"),
+    [pytest.param("k2", "n2", id="the other reply is for another key"), pytest.param("k1", None, id="both fit")],
+)
+def test_reply_is_known_only_if_no_other_node_can_have_sent_it(other_key, node):
+    get = Op("get()", "k1", {"key": "k1"}, [], "ok", "n1", 100 * MS, 110 * MS, None, 1, 1)
+    messages = [
+        message(100, "clients", "n1", connection=1, key="k1"),
+        message(101, "n1", "clients", connection=1, go="n2"),
+        message(103, "clients", "n2", connection=2, key="k1"),
+        message(104, "clients", "n3", connection=3, key=other_key),
+        message(108.8, "n2", "clients", connection=2, ok=[]),
+        message(108.9, "n3", "clients", connection=3, ok=[]),
+    ]
+    other = Op("get()", other_key, {"key": other_key}, [], "ok", "n3", 104 * MS, 110 * MS, None, 2, 1)
+    reply = reply_to(scene_of(messages, history=[get, other], given_up_ns=lambda op: op.end_ns), get)
+    assert (reply and reply.node) == node
+
+
+def explained(folder, flaw):
+    adds = [{"operation": "add", "arguments": {"item": f"item-{number}"}} for number in range(1, 12)]
+    plan = {"calls": [*adds, {"operation": "show", "arguments": {}}], "faults": [], "final_power_cut": False}
+    (folder / "plan.json").write_text(json.dumps(plan))
+    failed = record(redirecting.__file__, folder / "store", plan=folder / "plan.json", settings=[f"flaw={flaw}"])
+    return harness.explain(failed.directory)
+
+
+def senders(explanation):
+    return [event.stack[0].function for event in explanation.events if "in reply to" in event.text and event.stack]
+
+
+@pytest.mark.slow
+def test_repeated_value_leads_to_its_instances_and_the_snapshot_between_them(tmp_path):
+    explanation = explained(tmp_path, "repeat")
+    assert "has 'item-2' twice" in explanation.headline
+    assert "n2 answered that show, although the client was made for n1" in explanation.headline
+    assert "item-2 was in the instances 2 " in explanation.summary[-1]
+    wanted = ["slot 2 holds item-2", "renamed state.new to state", "wrote a checkpoint", "slot 3 holds item-2"]
+    assert [text for event in explanation.events for text in wanted if text in event.text] == wanted
+    assert {event.node for event in explanation.events if event.lane == "client"} == {"n2"}
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not shutil.which("py-spy"), reason="needs py-spy")
+def test_lost_value_leads_to_the_stacks_of_both_replies(tmp_path):
+    explanation = explained(tmp_path, "drop")
+    assert "lacks 'item-2'" in explanation.headline
+    assert senders(explanation) == ["acknowledge", "send_items"]
