@@ -3,6 +3,7 @@
 import json
 import socket
 import sys
+from typing import ClassVar
 
 from harness import Specification, System, operation, unique
 
@@ -77,11 +78,11 @@ class Client:
 
 class Redirecting(System):
     nodes = 2
-    flaw = "repeat"
-    agreement = {"slot": r"slot (?P<key>\d+) holds (?P<value>.*)"}
+    settings: ClassVar = {"flaw": ("repeat", "drop")}
+    agreement: ClassVar = {"slot": r"slot (?P<key>\d+) holds (?P<value>.*)"}
 
     def command(self, node, cluster):
-        return [sys.executable, "-S", "-c", SERVER, node.address, cluster.nodes[-1].address, self.flaw]
+        return [sys.executable, "-S", "-c", SERVER, node.address, cluster.nodes[-1].address, self.setting("flaw")]
 
     def connect(self, node, cluster):
         return Client(node.address)
