@@ -92,13 +92,13 @@ def _writes(scene: Scene, op: Op, exchange: Exchange) -> list[FileCall]:
     until_ns = exchange.reply.time_ns if exchange.reply else scene.next_end_ns(exchange.node, exchange.arrived_ns)
     calls = scene.files(exchange.node).calls(exchange.arrived_ns, until_ns)
     writes = [call for call in calls if call.operation == "write"]
-    with_all_words = [write for write in writes if all(_holds(write, word) for word in words_of(op))]
+    with_all_words = [write for write in writes if all(holds(write, word) for word in words_of(op))]
     with_some_value = [write for write in writes if set(write.values) & set(words_of(op))]
     last_before_reply = writes[-1:] if exchange.reply else []
     return with_all_words or with_some_value or last_before_reply
 
 
-def _holds(call: FileCall, word: str) -> bool:
+def holds(call: FileCall, word: str) -> bool:
     return word in call.values or has_word(call.content or call.preview, word)
 
 
@@ -179,7 +179,7 @@ def _first_double_recovery(scene: Scene, op: Op, write: FileCall) -> _DoubleReco
         return None
     later_starts = (start for start in scene.evidence.starts(write.node) if start.time_ns > write.time_ns)
     for start in later_starts:
-        reads = {read.path: read for read in _recovery_reads(scene, start) if _holds(read, word)}
+        reads = {read.path: read for read in recovery_reads(scene, start) if holds(read, word)}
         end = scene.last_end(write.node, start.time_ns)
         if len(reads) > 1 and end is not None:
             return _DoubleRecovery(word, end, start, reads)
@@ -192,7 +192,7 @@ def _why_repeat_is_unexplained(scene: Scene, op: Op) -> str:
     return f"One request of that {_name(op)} was found, and no sign of how it was repeated."
 
 
-def _recovery_reads(scene: Scene, start: Lifecycle) -> list[FileCall]:
+def recovery_reads(scene: Scene, start: Lifecycle) -> list[FileCall]:
     ended_ns = scene.next_end_ns(start.node, start.time_ns + 1)  # a node may start at the instant of its last end
     until_ns = min(start.time_ns + RECOVERY_NS, ended_ns)
     answers = (one for one in scene.traffic.sent_by(start.node, start.time_ns, until_ns) if one.peer == CLIENTS)
@@ -212,7 +212,7 @@ def _add_durability(scene: Scene, op: Op, exchange: Exchange, clues: Clues) -> N
         return
     undone_writes = [(write, undone) for write in writes if (undone := _undoing(scene, write))]
     write, undone = undone_writes[-1] if undone_writes else (writes[-1], None)
-    has_argument = any(_holds(write, word) for word in words_of(op))
+    has_argument = any(holds(write, word) for word in words_of(op))
     which = f"its write to {write.path}" if has_argument else f"its last write, to {write.path},"
     call = f"that {_name(op)}" if len(scene.subject.blamed) == 1 else "the first of those calls"
     sentences = []

@@ -38,12 +38,15 @@ class Instances:
         self._voted = {one.instance for one in _steps(subject, "accepted") if holds_value.search(one.value)}
 
     def period_ns(self) -> tuple[int, int] | None:
-        """If the value was in several instances: from the first until the answering node has printed the last."""
+        """If the value was in several instances: from the first until the answering node has printed the last.
+
+        A node may print that again after a restart, and only then apply it twice.
+        """
         if len(self._firsts) < 2:
             return None
         first, *_, last = self._firsts.values()
         node = self._subject.answer.node if self._subject.answer else None
-        at_node = (one for one in self._own if (one.instance, one.line.node) == (last.instance, node))
+        at_node = (one for one in reversed(self._own) if (one.instance, one.line.node) == (last.instance, node))
         return first.line.time_ns, next(at_node, last).line.time_ns
 
     def sentence(self, node: str | None) -> str:

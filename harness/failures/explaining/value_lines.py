@@ -8,11 +8,13 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
-from harness.failures.explaining.clues import DIRECT, LIKELY, STRONG, Clue, Clues
+from harness.failures.explaining.blamed_calls import holds, recovery_reads
+from harness.failures.explaining.clues import DIRECT, LIKELY, Clue, Clues
 from harness.failures.explaining.instances import Instances
 from harness.failures.explaining.logs import kind_of_line
 from harness.failures.explaining.quoting import log_text
 from harness.failures.explaining.scene import Scene
+from harness.record.explanation import Event
 from harness.record.log_lines import LogLine
 from harness.record.observations import FileCall
 from harness.text.lists import joined
@@ -39,9 +41,9 @@ def value_lines(scene: Scene, roots: Clues) -> list[Clue]:
     sentences = [instances.sentence(node)]
     if node and lines and subject.mistake:
         first_ns, last_ns = instances.period_ns() or (lines[0].time_ns, subject.until_ns)
-        between = _Between(scene, node, first_ns, last_ns)
+        between = _Between(scene, node, value, first_ns, last_ns)
         clues += between.clues()
-        sentences.append(between.sentence(says_none=instances.period_ns() is not None))
+        sentences.append(between.sentence(is_repeated=instances.period_ns() is not None))
     if any(sentences):
         roots.summary.append(" ".join(filter(None, sentences)))
     return clues
@@ -70,35 +72,54 @@ def _line_clues(scene: Scene, lines: Sequence[LogLine], node: str | None) -> lis
 class _Between:
     """What may have replaced the state of a node in a period."""
 
-    def __init__(self, scene: Scene, node: str, first_ns: int, last_ns: int) -> None:
+    def __init__(self, scene: Scene, node: str, value: str, first_ns: int, last_ns: int) -> None:
         self._scene = scene
         self._node = node
+        self._value = value
         self._first_ns = first_ns
-        self._last_ns = last_ns
-        renames = (call for call in scene.files(node).calls(first_ns, last_ns) if call.operation == "rename")
-        self._renames = list({call.new_path: call for call in renames}.values())[:MAX_REPLACED_FILES]
-        """The last for each file."""
-        self._starts = [start for start in scene.evidence.starts(node) if first_ns <= start.time_ns <= last_ns]
+        by_file: dict[str, list[FileCall]] = defaultdict(list)
+        for call in scene.files(node).calls(first_ns, last_ns):
+            if call.operation == "rename":
+                by_file[call.new_path].append(call)
+        self._renames = dict(list(by_file.items())[:MAX_REPLACED_FILES])
+        starts = [start for start in scene.evidence.starts(node) if first_ns <= start.time_ns <= last_ns]
+        self._start = starts[-1] if starts else None
+        reads = recovery_reads(scene, self._start) if self._start else []
+        self._recovered = {read.path: read for read in reads if holds(read, value)}
+        """The files from which that start has read the value."""
 
     def clues(self) -> Iterator[Clue]:
         scene = self._scene
-        yield from (scene.clue(DIRECT, fact) for fact in (*self._renames, *self._starts[-1:]))
-        for rename in self._renames[:1]:
-            steps = scene.files(self._node).earlier_steps(rename)
-            writes = [step for step in steps if isinstance(step, FileCall) and step.operation == "write"]
-            yield from (scene.clue(STRONG, write) for write in writes[-1:])
-        for rename in self._renames:
-            nearby = scene.logs.between(self._node, rename.time_ns - NEARBY_NS, rename.time_ns + NEARBY_NS)
-            changes = [line for line in nearby if not scene.logs.quotes_load(line)]
-            changes.sort(key=lambda line: abs(line.time_ns - rename.time_ns))
-            yield from (scene.clue(DIRECT, line) for line in changes[:1])
+        if self._start:
+            yield scene.clue(DIRECT, self._start)
+        for path, read in self._recovered.items():
+            text = f"read {self._value} from {path}"
+            yield Clue(DIRECT, Event(read.time_ns, self._node, text, "disk", data=scene.payloads.unfolded(read)), read)
+        for renames in self._renames.values():
+            for rename in (renames[0], renames[-1]):
+                is_part_of_start = self._start is not None and 0 <= rename.time_ns - self._start.time_ns <= NEARBY_NS
+                if not is_part_of_start:
+                    yield scene.clue(DIRECT, rename)
+                    yield from (scene.clue(DIRECT, line) for line in self._nearby_lines(rename)[:1])
 
-    def sentence(self, *, says_none: bool) -> str:
+    def _nearby_lines(self, rename: FileCall) -> list[LogLine]:
+        """The nearest first, without those about a single request."""
+        logs = self._scene.logs
+        nearby = logs.between(self._node, rename.time_ns - NEARBY_NS, rename.time_ns + NEARBY_NS)
+        lines = [line for line in nearby if not logs.quotes_load(line)]
+        return sorted(lines, key=lambda line: abs(line.time_ns - rename.time_ns))
+
+    def sentence(self, *, is_repeated: bool) -> str:
+        node = self._node
+        opening = "In between" if is_repeated else f"After its first line at {instant(self._first_ns)}"
         deeds = []
-        if self._starts:
-            deeds.append(f"started again at {instant(self._starts[-1].time_ns)}")
-        deeds += [f"replaced the file {one.new_path} at {instant(one.time_ns)}" for one in self._renames]
-        opening = "In between" if says_none else f"After its first line at {instant(self._first_ns)}"
-        if deeds:
-            return f"{opening}, {self._node} {joined(deeds)}."
-        return f"{opening}, {self._node} did not restart, and replaced no file." if says_none else ""
+        if self._renames:
+            deeds.append(f"replaced {joined([f'`{path}`' for path in self._renames])}")
+        if self._start:
+            deeds.append(f"started again at {instant(self._start.time_ns)}")
+        if not deeds:
+            return f"{opening}, {node} did not restart, and replaced no file." if is_repeated else ""
+        text = f"{opening}, {node} {', and '.join(deeds)}."
+        if self._recovered:
+            text += f" It then read {self._value} from {joined([f'`{path}`' for path in self._recovered])}."
+        return text
