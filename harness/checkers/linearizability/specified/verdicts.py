@@ -24,7 +24,7 @@ VOTES_OF_EVIDENCE = 10
 MAX_UNSEEN_IDS = 10_000
 MAX_COMPARED_BY_EYE = 2
 """Two lists of up to this length are shown side by side."""
-_NOUNS = {list: "a list", dict: "a dict", str: "a string"}
+_NOUNS: dict[type, str] = {list: "a list", dict: "a dict", str: "a string"}
 
 
 class _NewId:
