@@ -10,7 +10,7 @@ from harness.errors import UserError
 from harness.failures.reproducing.backend_choice import named_backend
 from harness.failures.reproducing.runner import Runner
 from harness.plugins.contract import Trial
-from harness.plugins.registry import plugin_for
+from harness.plugins.registry import has_own_steps, plugin_for
 from harness.runs.opened_files import planned_cluster
 from harness.runs.system_plan import PlanOptions, plan_for
 from harness.systems.launching.trusted import trust_in
@@ -34,9 +34,10 @@ def prepare(
 ) -> Preparation:
     """``plan`` is the first that would run. Raises UserError for a mistake in the system file or the specification."""
     backend = named_backend(plan, backend)
-    if plugin_for(plan).trial:
-        return Preparation(trial=_trial(plan, backend, store, listener, clock or CampaignClock(None)))
-    return Preparation(notes=_preflight(plan, backend, store, listener))
+    notes = _preflight(plan, backend, store, listener) if plugin_for(plan).checks_answers else ()
+    if not plugin_for(plan).trial:
+        return Preparation(notes=notes)
+    return Preparation(_trial(plan, backend, store, listener, clock or CampaignClock(None)), notes)
 
 
 def prepare_to_retest(stored: Plan, runner: Runner, store: Path, listener: Listener) -> Pace | None:
@@ -45,11 +46,11 @@ def prepare_to_retest(stored: Plan, runner: Runner, store: Path, listener: Liste
     Raises UserError for a mistake, unless the plan fails: its bug may be what has stopped the trial. For the same
     reason, a specification is not tried.
     """
-    if not plugin_for(stored).trial:
+    if not has_own_steps(stored):
         return None
     asked = PlanOptions(system_used(stored), seed=0, nodes=stored.cluster.nodes, virtual=runner.deterministic)
     try:
-        trial = prepare(plan_for(asked), runner.backend, store, listener).trial
+        trial = _trial(plan_for(asked), runner.backend, store, listener, CampaignClock(None))
     except UserError:
         if not runner.attempt(stored, None).rule:
             raise

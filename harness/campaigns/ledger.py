@@ -69,6 +69,7 @@ class Ledger:
         """Add a finished run. Returns whether it is the first of a new finding."""
         with deferred_interrupts():
             known_incidents = self._count_incidents()
+            tried_cells = self._tried_cells()
             self.state.add(task, row)
             if self._count_incidents() > known_incidents:
                 self.store.keep_excused(task, row)
@@ -81,13 +82,23 @@ class Ledger:
                     self.crash_tests.add_run(pickle.loads(row.images), awaits_first_pass=task.starts_short)
                 self.state.table = summarize(self.memory.sites.table)
                 self.store.append(EPISODES, self.memory.take_episodes())
-            if row.plan and row.plan.pace and self.state.scope:
-                explored = self.memory.search.explored
-                explored.add(row.plan.faults, row.states, row.situation_counts)
-                episodes = sum(explored.progress.played.values())
-                self.state.scope = replace(self.state.scope, episodes=episodes, states=len(explored.states))
+            self._add_explored(row, has_new_cells=self._tried_cells() > tried_cells)
             self.skip_seed(task)
             return bool(row.rule) and self.triage.add(task, row)
+
+    def _tried_cells(self) -> int:
+        return sum(map(len, self.memory.sites.strikes.values()))
+
+    def _add_explored(self, row: RunRow, *, has_new_cells: bool) -> None:
+        if row.plan is None or self.state.scope is None:
+            return
+        explored = self.memory.search.explored
+        if row.plan.pace:
+            explored.add(row.plan.faults, row.states, row.situation_counts, row.calls)
+        elif not row.crash_test:
+            explored.progress.storms.add(row.calls, has_yield=has_new_cells)
+        episodes = sum(explored.progress.played.values())
+        self.state.scope = replace(self.state.scope, episodes=episodes, states=len(explored.states))
 
     def add_sightings(self, rows: Sequence[RunRow]) -> None:
         for row in rows:
@@ -96,7 +107,10 @@ class Ledger:
     def add_crash_tests(self, job: CrashJob, outcomes: Sequence[Outcome]) -> None:
         """The caller adds their failed runs."""
         with deferred_interrupts():
+            calls_before = self.crash_tests.spent_calls
             self.store.append(LOG, self.crash_tests.finish(job, outcomes))
+            if self.state.scope:
+                self.memory.search.explored.progress.storms.calls += self.crash_tests.spent_calls - calls_before
             for test, outcome in zip(job.tests, outcomes, strict=False):
                 self._follow_failed_image(test.number, outcome)
             self.state.table = summarize(self.memory.sites.table)

@@ -6,7 +6,7 @@ return None if it does not apply to the run. Checkers for one particular system 
 """
 
 import traceback
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from types import ModuleType
 from typing import TypeVar
 
@@ -80,12 +80,12 @@ def check_case(case: Case) -> tuple[CheckResult, ...]:
     return with_unmasked_checks(case.run.directory, tuple(plugin_for(case.plan).check(case)))
 
 
-def check_black_box(case: Case) -> tuple[CheckResult, ...]:
+def check_black_box(case: Case, without: Collection[str] = ()) -> tuple[CheckResult, ...]:
     if case.notes(not_formed.NOTE):  # there was no load
         results = run_all(entries((dependencies, crashes, recovery)), case)
         return tuple(dependencies.without_consequences(case, results))
     maelstrom = [MAELSTROM_CHECK] if case.plan.cluster.deployment == "maelstrom" else []
-    results = run_all([*BLACK_BOX_CHECKS, *maelstrom], case)
+    results = run_all((entry for entry in (*BLACK_BOX_CHECKS, *maelstrom) if entry[0] not in without), case)
     results += user_checkers.check_all(case, taken=[result.name for result in results])
     results = dependencies.without_consequences(case, results)
     return tuple(specified_durability.confirmed(explain_all(case, results)))

@@ -99,7 +99,9 @@ class BlackBoxClients:
         max_overdue = plan.workload.max_waiting * self._roaming_count
         if interval_ns and not max_overdue:
             max_overdue = int(plan.timing.operation_timeout_ns / interval_ns)
-        self._schedule = Schedule(interval_ns, max_overdue, draw, self.lock)
+        self._schedule = Schedule(
+            interval_ns, max_overdue, draw, self.lock, plan.workload.together, plan.workload.slows_down
+        )
         self._reader_rate = 0.0
         if read_share:
             self._reader_rate = rate * read_share / len(self.nodes) or READS_WITHOUT_RATE
@@ -107,6 +109,10 @@ class BlackBoxClients:
         self._routing = Routing(len(self.numbers))
         self._timeout_ns = plan.timing.operation_timeout_ns
         self.surges = Surges(workload, draw)
+        self.on_change: Callable[[Request, Any], None] = lambda change, answer: None
+        """It gets each change that is acknowledged, in the thread of its client."""
+        self.gone: set[int] = set()
+        """The numbers of the nodes that are down for good."""
 
         # What the harness has asked for.
         self.running = False
@@ -160,6 +166,10 @@ class BlackBoxClients:
         if not self._released.is_set():
             self._schedule.restart(time.monotonic_ns())
             self._released.set()
+
+    @property
+    def is_sending(self) -> bool:
+        return self.running and self._released.is_set()
 
     def await_release(self) -> None:
         self._released.wait()
@@ -423,7 +433,7 @@ class BlackBoxClients:
         if client.rate:
             # After a failure a reader retries at once: a node's first answers matter most.
             if client.seq and not retry:
-                time.sleep(-math.log(1 - draw()) / client.rate)
+                time.sleep(-math.log(1 - draw()) * max(1 / client.rate, self._schedule.least_interval_ns() / 1e9))
             return time.monotonic_ns()
         intended_ns = self._schedule.claim(time.monotonic_ns())
         wait_ns = intended_ns - time.monotonic_ns()
@@ -480,6 +490,8 @@ class BlackBoxClients:
             self.ledger.complete(client, outcome, time.monotonic_ns())
             if outcome.type == "ok":
                 self._routing.note_success(client, is_change=not observes(self.workload, request))
+        if outcome.type == "ok" and not observes(self.workload, request) and str(request.key) not in self.side_loads:
+            self.on_change(request, outcome.answer)
         client.blocked_ns = 0
         client.refusals = client.refusals + 1 if outcome.type == "fail" else 0
         if outcome.type != "ok" and (client.role == "roaming" or self._retries.suspects_connection(client)):

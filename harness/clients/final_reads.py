@@ -75,8 +75,11 @@ class FinalReads:
         workload = clients.workload
         self._reads = _plan_reads(clients, keys) if scripted is None else [_Read(one, repeats=1) for one in scripted]
         names = [WHOLE_CLUSTER] if has_cluster_client(system) else [node.name for node in clients.nodes]
-        self._states = dict.fromkeys(names, NO_REPLY)
-        self._answers: dict[str, dict[int, Any]] = {name: {} for name in names}
+        readers = {
+            name: position for position, name in enumerate(names) if clients.numbers[position] not in clients.gone
+        }
+        self._states = dict.fromkeys(readers, NO_REPLY)
+        self._answers: dict[str, dict[int, Any]] = {name: {} for name in readers}
         """Each node's latest answer to each read, by the read's index."""
         self._up_to_date_somewhere: set[int] = set()
         """The reads, by index, to which some node gave an up-to-date answer."""
@@ -88,7 +91,7 @@ class FinalReads:
         self._cancelled = False
         self._has_stalled = False
         """Whether a subscription has used up the recovery time. One is proof enough, so the others stop waiting."""
-        for position, name in enumerate(names):
+        for name, position in readers.items():
             threading.Thread(target=self._read_all, args=(name, position), daemon=True).start()
 
     def cancel(self) -> None:

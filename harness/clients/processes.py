@@ -13,6 +13,7 @@ from typing import Any
 
 import msgspec
 
+from harness.clients.aimed import AimedRequests
 from harness.clients.black_box import CHECK_S, BlackBoxClients
 from harness.clients.caller import close, describe_exception
 from harness.clients.context import open_system
@@ -30,8 +31,8 @@ from harness.clients.size_trials import SizeTrials
 from harness.clients.streams import start_streams
 from harness.clients.survey import start_survey
 from harness.clients.verifier import Verifier
-from harness.plugins.registry import PLUGINS
-from harness.record import rewrites
+from harness.plugins.registry import PLUGINS, plugin_for
+from harness.record import aimed_reads, rewrites
 from harness.record.rows import Operation, RowWriter, read_rows
 from harness.record.unstarted import NOTE as UNSTARTED
 from harness.systems.async_methods import awaited
@@ -79,6 +80,8 @@ class _Load:
         self._writer = RowWriter(Path(directory) / "history" / "clients.rows")
         self._unwritten: list[Operation] = []
         generator = find_workload(workload)(stream(f"{plan.seed}/workload"), "v", plan.workload.clients)
+        if plugin_for(plan).checks_printed_lines:
+            generator.use_numbers()
         self._clients = BlackBoxClients(plan, system, cluster, generator, self._unwritten.append)
         self._actions = Actions(system, cluster)
         self._verifier = Verifier(self._clients)
@@ -87,6 +90,7 @@ class _Load:
         self._size_trials = SizeTrials(self._clients)
         self._recent_reads = RecentReads(self._clients)
         self._duels = Duels(self._clients)
+        self._aimed = AimedRequests(self._clients)
         self._final_reads: FinalReads | None = None
         self._rewrites: Rewrites | None = None
         self._script = Script(self._clients) if plan.calls else None
@@ -173,6 +177,15 @@ class _Load:
                 self._recent_reads.end(key)
                 self._duels.end(key)
                 self._clients.end_surge(key)
+            case _:
+                self._execute_node_command(words)
+
+    def _execute_node_command(self, words: list[str]) -> None:
+        match words:
+            case ["aim", moment, node]:
+                self._aimed.execute(aimed_reads.Moment(moment), int(node))
+            case ["avoid", node]:
+                self._clients.gone.add(int(node))
             case ["act", key, action, node]:
                 self._actions.begin(key, action, self._cluster.nodes[int(node)])
             case ["restarted", node]:
@@ -203,6 +216,7 @@ class _Load:
             **({} if self._clients.plan.workload.quick_ending else self._audit_report()),
             **self._size_trials.report(),
             **({FINALE_IS_OVER: True} if self._finale.is_over else {}),
+            **({aimed_reads.NOTE: dict(self._aimed.sent)} if self._aimed.sent else {}),
             "actions": dict(self._actions.outcomes),
             "verification": self._verifier.report,
             "remarks": [*self._restarts.remarks(), *(self._programs.remarks() if self._programs else ())],

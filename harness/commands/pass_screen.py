@@ -92,8 +92,7 @@ def _service(results: Results) -> str:
 def _left_out(results: Results) -> str:
     """One run tries only a few of the faults that the model allows."""
     kinds = dict.fromkeys(plain_noun(fault.kind) for fault in results.faults if fault.landed)
-    faults = f"all faults but {joined(list(kinds))}" if kinds else "all faults"
-    return f"{faults}; what clients read"
+    return f"all faults but {joined(list(kinds))}" if kinds else "all faults"
 
 
 def print_pass(sentence: str, columns: int, most_rows: int = ROWS) -> int:
@@ -112,9 +111,11 @@ def survived(outcome: Outcome) -> Iterator[Paragraph]:
     caveats = caveats_of(outcome)
     for label, text in situation_rows(caveats.situations):
         yield Paragraph(label, text, "yellow" if label == NEVER else None)
+    yield Paragraph("above log", caveats.service)
     yield Paragraph("searched", caveats.searched)
     yield Paragraph("cluster", caveats.sizes)
     yield Paragraph("pace", caveats.pace)
+    yield Paragraph("declare", caveats.unchecked)
 
 
 def abbreviated(names: Sequence[str], limit: int = MAX_NAMES) -> str:

@@ -10,7 +10,7 @@ from harness.checkers.case import Case
 from harness.consensus import gate_scope
 from harness.consensus.checkers.printed_record import ConsensusRecord, record_of
 from harness.consensus.fault_model import planned_fault_model
-from harness.consensus.system import CATCH_UP, Consensus, load_hook
+from harness.consensus.system import CATCH_UP, load_hook
 from harness.regression.system.cost_names import AT_ENTRY, LAG, LOST, MEAN, SLOWEST
 from harness.regression.system.service import (
     REMOVING_KINDS,
@@ -44,7 +44,6 @@ class ConsensusService(Service):
     def __init__(self, plan: Plan, limits: FaultLimits | None = None) -> None:
         super().__init__(plan, limits)
         system = system_of(plan)
-        assert isinstance(system, Consensus)
         declared = planned_fault_model(plan)
         self._model = replace(declared, kinds=declared.kinds.difference(self.limits.excluded))
         self._pace = plan.pace or Pace()

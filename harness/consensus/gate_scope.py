@@ -4,58 +4,49 @@ A test fails until a new member has an aspect here, or a reason why it cannot na
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from harness.consensus.clients.submissions import FIRST_VALUE
 from harness.consensus.fault_model import fault_model
-from harness.consensus.system import LOAD_HOOKS, Consensus, load_hook, may_restart
+from harness.consensus.system import LOAD_HOOKS, load_hook, may_restart
 from harness.regression.system.scope import aspects, patterns, system_members
 from harness.regression.system.scope.aspects import Aspect, Evidence, Loss
 from harness.regression.system.scope.patterns import Fields, matched_only_by, quoted, varying_remainder
 from harness.regression.system.scope.roles import per_role
 from harness.systems.loading.hooks import roles_of
-from harness.systems.system import Cluster
+from harness.systems.system import Cluster, System
 from nemesis.faults.partition import HELD
 from nemesis.targets import majority_size
 
-NOT_COMPARED = {
-    "It is a part of the program, which the runs judge.": ("shared_localhost",),
-    "A Consensus is refused if it has one.": (
-        "client_command",
-        *(member for aspect in system_members.WITH_CLIENTS for member in aspect.members),
-    ),
-}
-"""Reason -> members, besides those of ``System``."""
 
-
-def _faults(system: Consensus, cluster: Cluster) -> list[str]:
+def _faults(system: System, cluster: Cluster) -> list[str]:
     model = fault_model(system, cluster)
     return [*model.applicable_kinds, *([f"{HELD} partition"] if HELD in model.in_flight else [])]
 
 
-def _restarts(system: Consensus, cluster: Cluster, role: str) -> int:
+def _restarts(system: System, cluster: Cluster, role: str) -> int:
     return may_restart(system, cluster.with_role(role)[0])
 
 
-def _may_be_down(system: Consensus, cluster: Cluster, role: str) -> int:
+def _may_be_down(system: System, cluster: Cluster, role: str) -> int:
     """Nodes that do not restart are limited by their quorum too."""
     model = fault_model(system, cluster)
     most = len(model.roles[role]) if _restarts(system, cluster, role) else model.spare(role)
     return min(most, model.max_down.get(role, most))
 
 
-def _spare(system: Consensus, cluster: Cluster, role: str) -> int:
+def _spare(system: System, cluster: Cluster, role: str) -> int:
     return fault_model(system, cluster).spare(role)
 
 
-def _vote_quorum(system: Consensus) -> int:
+def _vote_quorum(system: System) -> int:
     """Only a run shows which roles vote, so the largest stands for them."""
     largest_role = max(roles_of(system).values(), default=system.nodes)
     return system.vote_quorum or majority_size(system.acceptors or largest_role)
 
 
-def _checked_source(system: Consensus, _: Cluster) -> list[str]:
+def _checked_source(system: System, _: Cluster) -> list[str]:
     return ["values"] if load_hook(system) else []
 
 
@@ -67,7 +58,7 @@ def _wider_no_op(old: str, new: str, _: object) -> Iterator[Loss]:
         yield Loss(f"`no_op` now lets {quoted(gained[0])} be learned, although nobody submitted it")
 
 
-def _items(system: Consensus, _: Cluster) -> dict[str, str]:
+def _items(system: System, _: Cluster) -> dict[str, str]:
     return {"items": system.items, "learned": system.learned}
 
 
@@ -95,7 +86,7 @@ _PROMISE = Fields(compared=("ballot",), grouping=("instance", "agent"))
 _DECISION = Fields(compared=("instance", "value"), grouping=("instance",))
 _LEARNED = patterns.one_pattern("learned", _DECISION, roles="learner_roles")
 
-ASPECTS = (
+ASPECTS: Sequence[Aspect] = (
     aspects.demands(
         "faults", system_members.NO_LONGER_INJECTED, _faults, ("excluded_faults", "lossy_links", "child_faults")
     ),
@@ -118,4 +109,6 @@ ASPECTS = (
     Aspect("no_op", ["no_op"], lambda system, _: system.no_op, _wider_no_op),
     Aspect("items", ["items"], _items, _fewer_items, lambda value: [value["learned"]]),
     *system_members.SHARED,
+    *system_members.WITH_CLIENTS,
 )
+ASPECTS_WITH_CLIENTS = (*ASPECTS, system_members.OPERATIONS)

@@ -1,11 +1,22 @@
-"""Finds the mistakes in a ``Consensus`` class, so that a run is refused before it starts."""
+"""Finds the mistakes in a system file with a printed log, so that a run is refused before it starts."""
 
 import difflib
 import inspect
 import re
 from collections.abc import Iterator
 
-from harness.consensus.system import CATCH_UP, GAPS, LOAD_HOOKS, PATTERNS, PROGRESS, Consensus, defines, load_hook
+from harness.consensus.system import (
+    ACKNOWLEDGED,
+    CATCH_UP,
+    GAPS,
+    PATTERNS,
+    PROGRESS,
+    SUBMIT_HOOKS,
+    Consensus,
+    defines,
+    load_hook,
+)
+from harness.plugins.registry import CLIENT_HOOKS, plugin_of
 from harness.systems.loading.declared import ALL_NODES
 from harness.systems.loading.hooks import (
     client_roles,
@@ -15,6 +26,8 @@ from harness.systems.loading.hooks import (
     referenced_names,
     roles_of,
 )
+from harness.systems.printed_log import LOG_MEMBERS
+from harness.systems.system import System
 from nemesis.faults import KINDS
 from nemesis.suggest import did_you_mean
 
@@ -30,17 +43,23 @@ _PARAMETERS = {
     "submit_command": ("node", "cluster"),
     "submit_line": ("value", "node", "cluster"),
 }
-_NEED_CLIENTS = (
-    *("workload", "client_command", "consistency", "digest", "leader", "replace"),
-    *("trusted", "services", "actions"),
+NEED_CLIENTS = (
+    *("workload", "workload_settings", "consistency", "complete_watches", "quiet_s", "final_reads_once"),
+    *("max_value_bytes", "leader", "replace", "services", "read_only_after", "corruptions"),
 )
+"""They concern a workload, or faults that only come with one."""
+EXCLUDE_CLIENTS = {
+    "single_decree": "a client sends many values",
+    "submitted": "the harness knows what its clients send",
+}
 _SYNONYMS = {"decided": "learned", "chosen": "learned", "voted": "accepted", "propose": "submit"}
 _ALL_RESTART = "; if all nodes restart, write restarts = True"
 _SIMILARITY = 0.75
 
 
-def consensus_mistakes(system: Consensus) -> Iterator[str]:
+def consensus_mistakes(system: System) -> Iterator[str]:
     """Each message begins with the name of a member. Later ones rely on there being no earlier one."""
+    yield from _without_effect(system)
     yield from _unknown_members(system)
     yield from _types(system)
     yield from _patterns(system)
@@ -50,20 +69,31 @@ def consensus_mistakes(system: Consensus) -> Iterator[str]:
     yield from _load(system)
 
 
-def _unknown_members(system: Consensus) -> Iterator[str]:
+def _without_effect(system: System) -> Iterator[str]:
     own = own_members(type(system))
-    known = [name for name in vars(Consensus) if not name.startswith("_")]
+    if system.trusted:
+        yield "trusted is for an application, which has no log of its own; use `agreement` instead of `learned`"
+    if not plugin_of(system).checks_answers:
+        for name in (name for name in NEED_CLIENTS if name in own):
+            yield f"{name} has no effect without a client; remove it, or define connect(self, node, cluster)"
+        return
+    for name, why in EXCLUDE_CLIENTS.items():
+        if getattr(system, name):
+            yield f"{name} has no effect with a client, because {why}; remove it, or define submit() instead"
+
+
+def _unknown_members(system: System) -> Iterator[str]:
+    own = own_members(type(system))
+    known = list(LOG_MEMBERS)
     for name in sorted(own.keys() - referenced_names(type(system))):
-        if name in _NEED_CLIENTS:
-            yield f"{name} has no effect in a Consensus; remove it, or derive the class from System"
-        if name.startswith("_") or hasattr(Consensus, name):
+        if name.startswith("_") or hasattr(System, name) or name in system.actions:
             continue
         for meant in difflib.get_close_matches(_SYNONYMS.get(name, name.lower()), known, 1, _SIMILARITY):
             if meant not in own:
                 yield f"{name} is not a known attribute or method; did you mean {meant}?"
 
 
-def _types(system: Consensus) -> Iterator[str]:
+def _types(system: System) -> Iterator[str]:
     """Where a ``Consensus`` is stricter than ``harness/systems/validation/member_types.py``."""
     for name in ("learner_roles", "restarts", "waived", "log_files", "excluded_faults"):
         value = getattr(system, name)
@@ -84,7 +114,7 @@ def _types(system: Consensus) -> Iterator[str]:
             yield f"{name} must be a number of acceptors, such as 3, not {value!r}"
 
 
-def _patterns(system: Consensus) -> Iterator[str]:
+def _patterns(system: System) -> Iterator[str]:
     for name in (*PATTERNS, "items", "no_op"):
         pattern = getattr(system, name)
         try:
@@ -100,7 +130,7 @@ def _patterns(system: Consensus) -> Iterator[str]:
         yield f'promised needs the votes too, as in accepted = r"{_EXAMPLES["accepted"]}"'
 
 
-def _groups(system: Consensus, name: str, groups: set[str]) -> Iterator[str]:
+def _groups(system: System, name: str, groups: set[str]) -> Iterator[str]:
     required = set(re.compile(_EXAMPLES[name]).groupindex)
     allowed = sorted({*required, "agent"})
     if name != "accepted" or system.single_decree:
@@ -113,7 +143,7 @@ def _groups(system: Consensus, name: str, groups: set[str]) -> Iterator[str]:
         yield f'{name} needs a group (?P<{group}>...), as in r"{_EXAMPLES[name]}"{advice}'
 
 
-def _names(system: Consensus) -> Iterator[str]:
+def _names(system: System) -> Iterator[str]:
     roles = list(roles_of(system))
     for role in roles:
         if not re.fullmatch(r"[A-Za-z][A-Za-z0-9_-]{0,30}", str(role)):
@@ -121,7 +151,7 @@ def _names(system: Consensus) -> Iterator[str]:
     choices = {
         "learner_roles": roles,
         "restarts": roles,
-        "waived": [CATCH_UP, PROGRESS, GAPS],
+        "waived": [CATCH_UP, PROGRESS, GAPS, *([ACKNOWLEDGED] if plugin_of(system).checks_answers else [])],
         "excluded_faults": list(KINDS),
     }
     for attribute, known in choices.items():
@@ -136,7 +166,7 @@ def _names(system: Consensus) -> Iterator[str]:
         yield f'quorum_sizes must name roles, as in {{"{roles[0]}": 2}}'
 
 
-def _max_down(system: Consensus) -> Iterator[str]:
+def _max_down(system: System) -> Iterator[str]:
     roles = list(roles_of(system))
     declared: object = system.max_down
     limits = declared.values() if isinstance(declared, dict) else [declared]
@@ -148,7 +178,7 @@ def _max_down(system: Consensus) -> Iterator[str]:
             yield f"max_down names {role!r}{did_you_mean(str(role), roles)}, but {allowed}"
 
 
-def _cluster_sizes(system: Consensus) -> Iterator[str]:
+def _cluster_sizes(system: System) -> Iterator[str]:
     """The sizes count all nodes, and change the first role. A declared number would hold for only one of them."""
     sizes = other_sizes(system)
     if not sizes:
@@ -174,8 +204,9 @@ def _cluster_sizes(system: Consensus) -> Iterator[str]:
         yield f"{name} holds for only one of the cluster_sizes; leave it out for majorities, or write a class for each size"
 
 
-def _load(system: Consensus) -> Iterator[str]:
-    hooks = [name for name in LOAD_HOOKS if defines(system, name)]
+def _load(system: System) -> Iterator[str]:
+    clients = [name for name in CLIENT_HOOKS if defines(system, name)]
+    hooks = [name for name in SUBMIT_HOOKS if defines(system, name)] + clients[:1]
     if len(hooks) > 1:
         yield f"{hooks[0]} and {hooks[1]} both submit values; keep one of them"
     hook = load_hook(system)
@@ -187,5 +218,5 @@ def _load(system: Consensus) -> Iterator[str]:
     has_size = bool(roles_of(system)) or "nodes" in own_members(type(system))
     if not hook and not has_size:  # three copies of one main() would each decide their own values
         yield "nodes must say how many programs to start; write nodes = 1 if one main() starts all agents"
-    if hook and len(roles_of(system)) > 1 and not client_roles(system):
+    if hook and isinstance(system, Consensus) and len(roles_of(system)) > 1 and not client_roles(system):
         yield f'{hook} needs to know which roles take values; add a line such as client_roles = ("proposer",)'

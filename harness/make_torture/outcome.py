@@ -63,8 +63,10 @@ class Outcome:
     sizes: str = ""
     pace: str = ""
     searched: str = ""
+    service: str = ""
+    unchecked: str = ""
     never_happened: str = ""
-    """See ``Caveats`` for these four."""
+    """See ``Caveats`` for these."""
     is_unsafe: bool = False
     """Whether its ``sentence`` is about a violation of safety."""
 
@@ -139,6 +141,8 @@ def outcome_of_campaign(title: str, campaign: CampaignResult) -> Outcome:
     outcome.sizes = caveats.sizes
     outcome.pace = caveats.pace
     outcome.searched = caveats.searched
+    outcome.service = caveats.service
+    outcome.unchecked = caveats.unchecked
     outcome.never_happened = caveats.never_happened
     outcome.warnings += _log_warnings(campaign.fault_model, campaign.log_warnings)
     outcome.warnings += [f"not tested: {gap}" for gap in campaign.untested]

@@ -152,9 +152,11 @@ def _survived(search: Outcome, columns: int) -> list[Line]:
         _labelled(label, text)._replace(colour="yellow" if label == NEVER else None)
         for label, text in situation_rows(search.situations)
     ]
+    lines += _paragraph("above log", search.service, columns, ROWS)
     lines += _paragraph("searched", search.searched, columns, ROWS)
     lines += _paragraph("cluster", search.sizes, columns, ROWS)
-    return [*lines, *_paragraph("pace", search.pace, columns, ROWS)]
+    lines += _paragraph("pace", search.pace, columns, ROWS)
+    return [*lines, *_paragraph("declare", search.unchecked, columns, ROWS)]
 
 
 def _table(outcomes: Sequence[Outcome], columns: int) -> list[Line]:

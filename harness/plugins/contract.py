@@ -90,7 +90,7 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     # System files.
 
     base_class: EntryPoint | None = None
-    """The class from which its system files derive theirs."""
+    """The class whose subclasses are its system files, whatever they declare."""
     mistakes: EntryPoint | None = None
     """``(system) -> Iterable[str]``: what is wrong with the members that its base class adds to ``System``."""
     log_files: EntryPoint | None = None
@@ -113,7 +113,7 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     with_defaults: EntryPoint | None = None
     """``(plan, system, clients, rate) -> Plan``: changes the plan without faults that any ``System`` gets."""
     with_faults: EntryPoint | None = None
-    """``(plan, asked) -> Plan``: generates its faults instead of a strategy. ``asked`` is a ``PlanOptions``."""
+    """``(plan, asked) -> Plan | None``: generates its faults, or leaves them to a strategy. ``asked`` is a ``PlanOptions``."""
     warnings: EntryPoint | None = None
     """``(plan) -> Iterable[str]``: likely mistakes in the system's definition."""
     trial: EntryPoint | None = None
@@ -148,6 +148,8 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
 
     # Shrinking.
 
+    has_own_steps: EntryPoint | None = None
+    """``(plan) -> bool``: whether the next three apply to this plan."""
     reduce: EntryPoint | None = None
     """``(best)``: shrinks a plan, if the usual steps do not fit. Such plans are not packed either."""
     adjust_variation: EntryPoint | None = None

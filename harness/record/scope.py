@@ -35,10 +35,18 @@ class Scope(msgspec.Struct, frozen=True, omit_defaults=True):
 
     Both include the campaigns that it continues.
     """
+    has_clients: bool = False
+    has_storms: bool = False
+    """Whether the system also gets the faults of any ``System``."""
+    service: dict[str, int] = {}
+    """What was checked above the log, such as ``reads at a new leader`` -> how often."""
+    unchecked: tuple[str, ...] = ()
+    """What one more declaration would add, in words."""
 
     @property
     def fault_model(self) -> str:
-        return f"{self.crashes}; {describe_messages(self.kinds, self.transports)}"
+        of_log = f"{self.crashes}; {describe_messages(self.kinds, self.transports)}"
+        return f"{of_log}; disks may fail, and tear unsynced writes" if self.has_storms else of_log
 
     def merged(self, other: "Scope") -> "Scope":
         observed = [scope.transports for scope in (self, other) if scope.transports is not None]
@@ -48,6 +56,7 @@ class Scope(msgspec.Struct, frozen=True, omit_defaults=True):
             pace=self.pace or other.pace,
             has_takeover=self.has_takeover or other.has_takeover,
             sizes=dict(Counter(self.sizes) + Counter(other.sizes)),
+            service=dict(Counter(self.service) + Counter(other.service)),
             circumstances={
                 name: _clearer(self.circumstances.get(name, why), why)
                 for name, why in (self.circumstances | other.circumstances).items()

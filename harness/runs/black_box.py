@@ -12,6 +12,7 @@ from harness.checkers.blackbox import not_formed
 from harness.clients.finale import FINALE_IS_OVER
 from harness.consistency_levels import WEAK, level_of
 from harness.errors import UserError
+from harness.plugins.registry import plugin_of
 from harness.record.availability import READS
 from harness.runs.audit import Audit
 from harness.runs.early_end import have_diverged
@@ -43,7 +44,6 @@ from harness.workloads.specified.workload import SpecifiedWorkload
 from harness.workloads.workload import Workload as WorkloadClass
 from nemesis.backend_interface import UNPLANNED, Evidence
 from nemesis.faults.clients import ClientHost
-from nemesis.faults.verify import VERIFY
 from nemesis.plan import DEFAULT_MIX, MILLISECOND, SECOND, Plan, PlanError, Workload
 from nemesis.recovery.halted_nodes import NEEDS_RESTART
 from nemesis.scheduling.chained_scheduler import GRID_NS
@@ -78,11 +78,11 @@ class Silence:
 class BlackBoxProcedure:
     """Implements ``run.Procedure``, which says when each public method is called."""
 
-    def __init__(self, run: Run) -> None:
+    def __init__(self, run: Run, lifecycle: Lifecycle | None = None) -> None:
         self._run = run
         self._backend = cast(BlackBoxBackend, run.backend)
         self._system = self._backend.system
-        self._lifecycle = Lifecycle(run)
+        self._lifecycle = lifecycle or Lifecycle(run)
         self._set_up = self._lifecycle.set_up
         self._start_order: StartOrder | None = None
         if images_of(self._system):
@@ -118,7 +118,7 @@ class BlackBoxProcedure:
 
     def start(self) -> None:
         """Start the nodes and clients. Only faults with ``while_forming`` see the events of the start-up."""
-        self._lifecycle.declare(declared.quorums_of(self._system, self._backend.cluster))
+        self._lifecycle.declare(self._quorums())
         self._adopt_services()
         self._start_nodes()
         if self._run.abandoned:
@@ -126,6 +126,14 @@ class BlackBoxProcedure:
         self._lifecycle.nodes_are_ready()
         self._start_clients()
         self._lifecycle.end_first_boot()
+
+    def _quorums(self) -> list[tuple[list[str], int]]:
+        return declared.quorums_of(self._system, self._backend.cluster)
+
+    def _launch(self) -> None:
+        self._lifecycle.start_backend()
+        if self._start_order:
+            self._start_order.start_the_rest()
 
     def _adopt_services(self) -> None:
         """Apply their restart policies and grace periods."""
@@ -139,9 +147,7 @@ class BlackBoxProcedure:
 
     def _start_nodes(self) -> None:
         """Return when all are ready. The *probe* is the process that calls the system's ``setup`` and ``ready``."""
-        self._lifecycle.start_backend()
-        if self._start_order:
-            self._start_order.start_the_rest()
+        self._launch()
         forming = Forming(self._run, self._backend, self._set_up)
         forming.inject_faults()
         hooks = (has_hook(self._system, name) for name in ("setup", "client_command"))
@@ -182,7 +188,7 @@ class BlackBoxProcedure:
         requested = with_options(requested, keys, mix)
         declarations = declared.declared_by(system)
         invariants = (declarations.agreement, declarations.never_decreases, declarations.never_decreases_until_restart)
-        checks_itself = any((*invariants, declarations.digest, system.checkers))
+        checks_itself = any((*invariants, declarations.digest, system.checkers, plugin_of(system).checks_printed_lines))
         chosen = choose_workload(requested, offered, system.name or type(system).__name__, checks_itself)
         return with_extras(chosen, load.extras, system, offered)
 
@@ -290,15 +296,9 @@ class BlackBoxProcedure:
 
         Runs before the final power cut, which would hide a stuck node, and again after it.
         """
-        run, verification = self._run, self._run.scheduler.verification
-        if run.plan.calls:  # probes would add calls to the script's
+        if self._run.plan.calls:  # probes would add calls to the script's
             return True
-        if not verification.failed and not run.scheduler.active() and isinstance(run.backend, ClientHost):
-            verification.start(range(len(run.names)))
-            while (evidence := verification.poll()) is None:
-                run.sleep(GRID_NS)
-            run.note(VERIFY, run.names, evidence)
-        return not verification.failed
+        return self._run.verify_all_nodes()
 
     def before_load_stops(self) -> None:
         """Cut the power while the load is still running, so that the cut closely follows an acknowledged write.

@@ -15,7 +15,7 @@ from harness.backends.startup import SetUp
 from harness.checkers.blackbox.data_elsewhere import DISK_FAULTS
 from harness.checkers.blackbox.facts import READY_NOTE
 from harness.errors import UserError
-from harness.record.rows import CHANGED_FILES, NOT_TESTED
+from harness.record.rows import CHANGED_FILES, NOT_TESTED, FaultEvent
 from harness.record.unstarted import NOTE as UNSTARTED
 from harness.runs.opened_files import planned_cluster
 from harness.runs.run import Run
@@ -60,12 +60,12 @@ class Lifecycle:
         self._backend = cast(BlackBoxBackend, run.backend)
         self._system = self._backend.system
         self.set_up = SetUp(self._system, self._backend, run.directory, run.plan.cluster.shared_localhost, is_strict)
-        run.on_fault_begin = self._watch_other_files
+        run.fault_listeners.append(self._watch_other_files)
 
-    def _watch_other_files(self, kind: str, targets: tuple[str, ...]) -> None:
+    def _watch_other_files(self, row: FaultEvent) -> None:
         """Watch for files that a node reads from outside its disk after a disk fault, which cannot reach them."""
-        if kind in DISK_FAULTS:
-            self.set_up.before_restart(name for name in targets if name in self._run.names)
+        if row.edge == "begin" and row.kind in DISK_FAULTS:
+            self.set_up.before_restart(name for name in row.targets if name in self._run.names)
 
     def should_record(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
         """Pass exits during the start to the code that waits for the nodes.

@@ -50,8 +50,11 @@ from harness.runs.variables import with_variables
 from harness.runs.watchdog import Aborted, Watchdog
 from harness.systems.loading.secret_values import collecting_given_secrets, secrets_of
 from nemesis.backend_interface import UNPLANNED, Evidence
+from nemesis.faults.clients import ClientHost
+from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan, longest_operation_ns, scaled, validate
 from nemesis.recovery.deadline import Deadline
+from nemesis.scheduling.chained_scheduler import GRID_NS
 from nemesis.scheduling.scheduler import Edge
 
 PROGRESS_NS = 100 * MILLISECOND
@@ -266,8 +269,8 @@ class Run:
         """Set by the procedure if the load, or waiting for the system to settle, would be pointless."""
         self.supervisor: Supervisor | None = None
         """Set by the procedure."""
-        self.on_fault_begin: Callable[[str, tuple[str, ...]], None] = lambda kind, targets: None
-        """Set by the procedure. It is called when a planned fault has been injected."""
+        self.fault_listeners: list[Callable[[FaultEvent], None]] = []
+        """Added by the procedure. They are called when a planned fault has begun or ended."""
         self.errors: list[str] = []
         self.refusal: UserError | None = None
         """Why the system did not come up, or why the backend cannot run it."""
@@ -534,6 +537,16 @@ class Run:
             self.step(left_ns)
         return True, {}
 
+    def verify_all_nodes(self) -> bool:
+        """Wait for a verification, unless one has failed or a fault is active. Returns False if any has failed."""
+        verification = self.scheduler.verification
+        if not verification.failed and not self.scheduler.active() and isinstance(self.backend, ClientHost):
+            verification.start(range(len(self.names)))
+            while (evidence := verification.poll()) is None:
+                self.sleep(GRID_NS)
+            self.note(VERIFY, self.names, evidence)
+        return not verification.failed
+
     def sleep(self, duration_ns: int) -> None:
         self.wait_until(lambda: False, duration_ns)
 
@@ -592,8 +605,9 @@ class Run:
         self._fault_rows.write([self.supervisor.observe(row) if self.supervisor else row])
         if edge != "note":
             self.watchdog.beat()
-        if edge == "begin" and row.is_planned:
-            self.on_fault_begin(kind, targets)
+        if edge != "note" and row.is_planned:
+            for listener in self.fault_listeners:
+                listener(row)
         if edge == "begin" and isinstance(self.backend, MeasuresCoverage):
             self.backend.fault_begins()
         if edge == "begin" and row.is_planned and self.plan.virtual.reseeds:

@@ -143,7 +143,8 @@ def unavailable_kinds(plan: Plan, system: System, unsupported: Mapping[str, str]
 
 def excluded_kinds(system: System) -> tuple[str, ...]:
     """Return the fault kinds that the system excludes, and those that have the same effects."""
-    return ruled_out(tuple(system.excluded_faults))
+    loses_nothing = ("drop", "duplicate") if system.learned and not system.lossy_links else ()
+    return (*ruled_out((*system.excluded_faults, *loses_nothing)), *system._unclaimed_faults)
 
 
 def impossible_kinds(
@@ -218,6 +219,8 @@ def _forming_kinds(system: System, cluster: Cluster) -> tuple[str, ...]:
     Crashes are left out if a node's first start is special, as with a flag that founds the cluster.
     """
     if not system.test_first_boot or images_of(system):  # services start in an order of their own
+        return ()
+    if system.learned and system.needs_peers_to_start:
         return ()
     if trusted_names(system):  # an application need not start without its database
         return ()

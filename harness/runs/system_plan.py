@@ -7,7 +7,6 @@ during the run, one *episode* (fault scenario) at a time.
 
 import math
 import time
-from collections.abc import Callable
 from pathlib import Path
 
 import msgspec
@@ -119,7 +118,7 @@ def base_plan(asked: PlanOptions) -> Plan:
         workload=workload,
         final_power_cut="power" not in ruled_out(system.excluded_faults),
         spares_parents="kill" in system.excluded_faults and "kill" not in (asked.kinds or ()),
-        system=replace(used, plugin=""),
+        system=replace(used, plugin="", has_clients=False),
         durable_first_boot=not system.test_first_boot,
         virtual=Virtual(
             start_date=_start_date(system, used),
@@ -227,8 +226,22 @@ def plan_for(asked: PlanOptions) -> Plan:
     """Generate the complete plan. Raises UserError if the system cannot be used, or no such plan can be made."""
     base = base_plan(asked)
     seed = asked.seed if asked.seed is not None else int(time.time()) % 1_000_000
-    if with_faults := plugin_for(base).with_faults:
-        return _plan_without_strategy(replace(base, seed=seed), asked, with_faults)
+    base = _with_settings(replace(base, seed=seed))
+    base = replace(base, workload=replace(base.workload, examples=_examples(base, seed)))
+    own_faults = plugin_for(base).with_faults
+    plan: Plan = (own_faults and own_faults(base, asked)) or _with_strategy(base, asked)
+    validate(plan)
+    return plan
+
+
+def _with_settings(plan: Plan) -> Plan:
+    used = from_plan.system_used(plan)
+    settings = drawn_settings(load(used).settings, plan.seed) | used.settings
+    return replace(plan, system=replace(used, settings=settings))
+
+
+def _with_strategy(base: Plan, asked: PlanOptions) -> Plan:
+    seed = base.seed
     # Other strategies and the faults that the user names may need the usual size, as a partition does.
     if asked.nodes is None and asked.kinds is None and asked.strategy == DEFAULT_STRATEGY:
         base = _with_varied_size(base, seed)
@@ -243,32 +256,15 @@ def plan_for(asked: PlanOptions) -> Plan:
     plan = generate(asked.strategy, seed, frame)
     tests_first_boot = not base.durable_first_boot and stream(f"{seed}/first boot")() < FIRST_BOOT_SHARE
     plan = replace(plan, durable_first_boot=not tests_first_boot)
-    plan = replace(plan, workload=replace(plan.workload, examples=_examples(base, seed)))
     if plan.storm is not None:
         plan = _storm(plan, asked)
     elif asked.kinds is not None:
         plan = _with_only(plan, set(asked.kinds), asked)
     used = from_plan.system_used(plan)
-    system = load(used)
-    plan = replace(plan, system=replace(used, settings=drawn_settings(system.settings, seed) | used.settings))
     if not used.workload:
         plan = replace(plan, workload=replace(plan.workload, extras=drawn_extras(seed)))
     if asked.virtual:
-        plan = replace(plan, virtual=_virtual(plan, system))
-    validate(plan)
-    return plan
-
-
-def _plan_without_strategy(base: Plan, asked: PlanOptions, with_faults: Callable[[Plan, PlanOptions], Plan]) -> Plan:
-    if asked.strategy != DEFAULT_STRATEGY:
-        raise UserError(
-            "--strategy: this kind of system has a search of its own; choose faults with --faults or --plan"
-        )
-    used = from_plan.system_used(base)
-    system = load(used)
-    plan = replace(base, system=replace(used, settings=drawn_settings(system.settings, base.seed) | used.settings))
-    plan = with_faults(plan, asked)
-    validate(plan)
+        plan = replace(plan, virtual=_virtual(plan, load(used)))
     return plan
 
 

@@ -152,6 +152,8 @@ class Workload:
         self.writer = writer
         self.clients = clients
         self._count = 0
+        self._digits = 4
+        """`torture explain` can find v0017 in binary data, but not v17."""
 
     def next(self, client: int) -> Request | None:
         """This client's next request; None if there is none now."""
@@ -274,10 +276,15 @@ class Workload:
         """The requests that show whether a change from ``change_of`` took effect."""
         return []
 
+    def use_numbers(self) -> None:
+        """Write 1000001, 1000002 and so on. Some programs take nothing else, and they are easy to find in a log."""
+        self.writer = "1"
+        self._digits = 6
+
     def unique(self) -> str:
         """A value that is written once in the whole run."""
         self._count += 1
-        return f"{self.writer}{self._count:04}"  # `torture explain` can find v0017 in binary data, but not v17
+        return f"{self.writer}{self._count:0{self._digits}}"
 
     def choose(self, *options: Any) -> Any:
         return options[min(int(self.draw() * len(options)), len(options) - 1)]

@@ -3,6 +3,8 @@
 Only the logs, digests, assertions, crashes and recovery are checked.
 """
 
+from functools import cached_property
+
 from harness.workloads.register import KEYS
 from harness.workloads.workload import Request, ResumableWorkload
 
@@ -19,4 +21,8 @@ class WriteOnly(ResumableWorkload):
 
     def last(self, client: int) -> list[Request]:
         """One write to each node, which shows that the node is back."""
-        return [Request("write", KEYS[0], ("last",))]
+        return [self._last_write]
+
+    @cached_property
+    def _last_write(self) -> Request:
+        return Request("write", KEYS[0], (self.unique(),))

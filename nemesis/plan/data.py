@@ -75,7 +75,9 @@ class SystemUsed(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     The user's file is looked up there if it is not in the current one.
     """
     plugin: Literal["", "consensus"] = ""
-    """``consensus`` if the system is a ``Consensus``. It is set for you."""
+    """``consensus`` if the system declares ``learned``. It is set for you."""
+    has_clients: bool = False
+    """Whether such a system also has a client. It is set for you."""
 
 
 class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -231,8 +233,10 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """With a ``Consensus``: before the run begins, submit values until one is learned. A search leaves that out."""
     offers_again: bool = False
     """With a ``Consensus``: a refused value goes to the next node. It is set for you, except in a search."""
+    together: int = 1
+    """With a system's clients: so many operations are due at the same moment, so that they compete."""
     slows_down: float = 0.0
-    """With a ``Consensus``: values come at least this share of the elapsed time apart, so that a long wait is cheap."""
+    """With `system`: operations come at least this share of the elapsed time apart, so that a long wait is cheap."""
 
 
 class Network(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -19,7 +19,7 @@ def episode_problems(plan: Plan) -> Iterator[str]:
             yield from _outside_episode(where, fault)
             continue
         if not plugin_for(plan).checks_printed_lines:
-            yield f"{where}.episode: only a Consensus has episodes, because they follow the steps that it prints"
+            yield f"{where}.episode: an episode follows printed steps, so the system file needs the pattern `learned`"
         yield from _in_episode(where, fault)
         first = first_in_stage.setdefault((fault.episode, fault.stage), index)
         if plan.faults[first].trigger != fault.trigger:

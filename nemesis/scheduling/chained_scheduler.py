@@ -24,6 +24,7 @@ from nemesis.backend_interface import UNPLANNED, Evidence, FaultHost
 from nemesis.draws import stream
 from nemesis.faults import Fault
 from nemesis.faults.clients import ClientHost
+from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.faults.steps import Active
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, Plan
@@ -406,7 +407,7 @@ class ChainedScheduler(Scheduler):
             evidence = self.verification.poll()
             if evidence is not None:
                 self._end_verification(evidence)
-        elif len(self._active) == 1:  # only the verify step itself
+        elif all(self._allows_verification(other, active) for other in self._active.values()):
             if exited := self.verification.exited():
                 names = tuple(self.nodes.names(exited))
                 self._write("note", UNPLANNED, "restart", names, self.nodes.restart(exited, active))
@@ -415,6 +416,11 @@ class ChainedScheduler(Scheduler):
             else:
                 everyone = [view.id for view in self.backend.agents()]
                 self.verification.start(everyone, self.verification.default_limit_ns + DEAD_CONNECTION_NS)
+
+    def _allows_verification(self, other: Active, verifying: Active) -> bool:
+        """An episode's verification cannot wait for the faults that last throughout the run."""
+        is_background = not other.fault.episode and other.fault.duration_ns == UNTIL_THE_END
+        return other is verifying or bool(verifying.fault.episode and is_background)
 
     def _cancel_verification(self, why: str) -> None:
         if self._verifying is not None:

@@ -14,6 +14,10 @@ from nemesis.faults import Fault
 
 BEFORE_ENDING = ", and "
 """In an episode's scenario, this separates the name of its chain from its random ending."""
+OPERATOR_STEP = "operator step"
+"""The scenario of an episode that plays no chain."""
+MAX_DRY_RUNS = 2
+"""A search whose runs reach nothing new still gets a quarter of the campaign."""
 FADING = 0.7
 """Each run multiplies the weight of the earlier ones by this, because a family's first episodes always find new states."""
 FORGOTTEN_BELOW = 0.05
@@ -33,6 +37,21 @@ class Yield(msgspec.Struct, array_like=True):
     new_states: float = 0
 
 
+class Effort(msgspec.Struct):
+    """What one of a service's two searches has cost and yielded."""
+
+    runs: int = 0
+    calls: float = 0
+    """Its system calls, which stand for its time. Those of runs without a yield count several times."""
+    dry_runs: int = 0
+    """How many of its latest runs have reached nothing new."""
+
+    def add(self, calls: int, *, has_yield: bool) -> None:
+        self.runs += 1
+        self.dry_runs = 0 if has_yield else min(self.dry_runs + 1, MAX_DRY_RUNS)
+        self.calls += calls * (1 + self.dry_runs)
+
+
 class Progress(msgspec.Struct):
     """What the next run is planned from."""
 
@@ -43,6 +62,12 @@ class Progress(msgspec.Struct):
     """The same for the latest runs, with the new states that they have reached."""
     situations: dict[str, int] = {}
     """The counts of a PASS."""
+    episodes: Effort = msgspec.field(default_factory=Effort)
+    storms: Effort = msgspec.field(default_factory=Effort)
+
+    @property
+    def is_turn_of_storms(self) -> bool:
+        return self.storms.calls < self.episodes.calls
 
 
 class Explored(msgspec.Struct):
@@ -50,13 +75,17 @@ class Explored(msgspec.Struct):
     states: set[int] = set()
     """The checksum of each; see ``consensus/states.py``."""
 
-    def add(self, faults: Sequence[Fault], states: Mapping[str, int], situations: Mapping[str, int]) -> None:
+    def add(
+        self, faults: Sequence[Fault], states: Mapping[str, int], situations: Mapping[str, int], calls: int = 0
+    ) -> None:
         """``states``: each that the run has reached -> the episode in which it first did, or 0."""
         progress = self.progress
-        names = {fault.episode: without_ending(fault.scenario) for fault in faults if fault.episode}
+        in_chains = (fault for fault in faults if fault.episode and fault.scenario != OPERATOR_STEP)
+        names = {fault.episode: without_ending(fault.scenario) for fault in in_chains}
         played = Counter(progress.played) + Counter(names.values())
         new_states = Counter(episode for state, episode in states.items() if self._add_state(state))
         progress.runs += 1
+        progress.episodes.add(calls, has_yield=bool(new_states) or not states)
         progress.played = dict(played.most_common(MAX_CHAINS))
         progress.situations = {
             name: progress.situations.get(name, 0) + situations.get(name, 0)

@@ -117,12 +117,14 @@ def caveat_blocks(caveats: Caveats) -> Iterator[str]:
             f"- {times:,} × {situation}{'' if times else ': **never**'}" for situation, times in caveats.situations
         )
         yield "**Survived:**\n\n" + "\n".join(lines)
-    if caveats.searched:
-        yield f"**Searched:** {prose(caveats.searched, 600)}"
-    if caveats.sizes:
-        yield f"**Cluster:** {prose(caveats.sizes, 600)}"
-    if caveats.pace:
-        yield f"**Pace:** {prose(caveats.pace, 600)}"
+    labelled = (
+        ("**Above the log:**", caveats.service),
+        ("**To check more, declare**", caveats.unchecked),
+        ("**Searched:**", caveats.searched),
+        ("**Cluster:**", caveats.sizes),
+        ("**Pace:**", caveats.pace),
+    )
+    yield from (f"{label} {prose(words, 600)}" for label, words in labelled if words)
     for row in caveats.warnings:
         yield f"**Warning:** {_excuse(row)}"
     if caveats.refused:

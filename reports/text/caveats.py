@@ -1,5 +1,6 @@
 """What qualifies a verdict: refused calls, excuses and untried faults. Terminal, summary and page share this text."""
 
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple, Protocol
 
@@ -88,6 +89,10 @@ class Caveats(NamedTuple):
     pace: str = ""
     searched: str = ""
     """How much its search has played, and under which circumstances."""
+    service: str = ""
+    """What was checked above its log, and how often."""
+    unchecked: str = ""
+    """What one more declaration in its file would add."""
 
 
 def caveats_of(outcome: Outcome) -> Caveats:
@@ -108,6 +113,8 @@ def caveats_of(outcome: Outcome) -> Caveats:
             sizes=_sizes(outcome.scope, is_search=is_search) if outcome.scope else "",
             pace=outcome.scope.pace if outcome.scope else "",
             searched=_searched(outcome.scope) if outcome.scope and is_search else "",
+            service=_service(outcome.scope) if outcome.scope else "",
+            unchecked="; ".join(outcome.scope.unchecked) if outcome.scope else "",
         )
     usual = []
     for excuse in outcome.excused:
@@ -128,6 +135,10 @@ def _sizes(scope: Scope, *, is_search: bool) -> str:
     else:
         tried = "".join(scope.sizes)
     return f"only {tried}; {scope.size_advice}" if scope.size_advice and is_search else tried
+
+
+def _service(scope: Scope) -> str:
+    return "; ".join(f"{name}: {number:,}" for name, number in Counter(scope.service).most_common())
 
 
 def _searched(scope: Scope) -> str:

@@ -44,7 +44,8 @@ def test_missing_sync_of_a_three_node_server_is_found_explained_and_fixed(user):
 def test_own_paxos_from_a_broken_promise_to_the_workflow(user, wheel):
     user.run("git config --global user.name Ada")
     user.run("git config --global user.email ada@example.org")
-    outcomes = Tutorial.read("your-paxos.md").follow(user)
+    of_log, of_clients = Tutorial.read("your-paxos.md").split("Check what clients see")
+    outcomes = of_log.follow(user)
     assert "✔ PASS" in outcomes["torture retest"].text
     assert "✘ FAIL" in outcomes["torture gate"].text
 
@@ -55,3 +56,6 @@ def test_own_paxos_from_a_broken_promise_to_the_workflow(user, wheel):
     )
     assert job.failed == ["Gate", "Retest fixed bugs"]
     assert "✘ FAIL" in job.output["Retest fixed bugs"]
+
+    user.run("git checkout -q $(git rev-list --max-parents=0 HEAD) -- agents.py")
+    assert "✘ FAIL" in of_clients.follow(user)["torture simulate"].text

@@ -21,6 +21,7 @@ from harness.record.log_lines import LogLine
 from harness.runs.result import RunResult
 from harness.systems.containers.compose.variables import Variables
 from harness.systems.image import Image
+from harness.systems.printed_log import PrintedLog
 from harness.systems.service import Service
 from harness.systems.system import Node, System
 from tools.documents.docstrings import field_descriptions
@@ -130,9 +131,11 @@ def reference() -> str:
         *_system_attributes(),
         markdown_table(("method", "meaning"), _methods(System)),
         "## Consensus",
-        "A `System` with these members too. It needs `command` and `learned`.",
+        "These members describe the [log that your nodes print](consensus.md). They apply to any `System` with `learned`.",
+        markdown_table(("attribute", "default", "meaning"), _attributes(PrintedLog)),
+        markdown_table(("method", "meaning"), _methods(PrintedLog)),
+        "`Consensus` is a `System` with these defaults instead. It needs `command` and `learned`.",
         markdown_table(("attribute", "default", "meaning"), _attributes(Consensus)),
-        markdown_table(("method", "meaning"), _methods(Consensus)),
         *map(_record, RECORDS),
     ]
     return "\n\n".join(part.strip() for part in parts) + "\n"

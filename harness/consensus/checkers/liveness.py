@@ -38,6 +38,7 @@ from harness.consensus.checkers.crashed_agents import (
     may_be_killed_child,
 )
 from harness.consensus.checkers.instance_gaps import Gaps
+from harness.consensus.checkers.known_quorums import first_change_of_model_ns
 from harness.consensus.checkers.printed_record import ConsensusRecord, Step, quoted, record_of
 from harness.consensus.checkers.quiet_periods import (
     BEHIND_RULE,
@@ -88,13 +89,17 @@ class Liveness:
         self._finished = finished_nodes(case)
         self.late_requests = [request for request in self.record.requests if request.time_ns > self._healed_ns]
 
+    @property
+    def _has_probes(self) -> bool:
+        return self.record.declared.has_load and self.record.knows_submissions
+
     def is_overdue(self, debt: Debt) -> bool:
         due_ns = max(debt.since_ns, self._first_probe_ns()) + self._case.plan.settle_ns
         return self._seen_ns() >= max(due_ns, earliest_verdict_ns(self._case, self._run.faults))
 
     def _first_probe_ns(self) -> int:
         """The recovery time counts from here, because an agent may notice what it lacks only from a new value."""
-        if not self.record.declared.has_load:
+        if not self._has_probes:
             return 0
         return self.late_requests[0].time_ns if self.late_requests else self._seen_ns()
 
@@ -106,6 +111,8 @@ class Liveness:
             return []
         if check == CATCH_UP:
             return [*self._lagging_learners(), *self._unlearned_instances()]
+        if self.record.declared.has_clients:  # the check `recovery` demands their progress
+            return list(self._lost_requests())
         return [*self._stall(), *self._lost_requests()]
 
     def earlier_stalls(self, check: str) -> Iterator[Violation]:
@@ -113,7 +120,9 @@ class Liveness:
         declared = self.record.declared
         if check in declared.waived or declared.single_decree or not self.record.decisions:
             return
-        if not self._case.notes(ALIVE_NOTE):
+        if not self._case.notes(ALIVE_NOTE) or first_change_of_model_ns(self._case) is not None:
+            return
+        if check == PROGRESS and declared.has_clients:
             return
         quiet = QuietPeriods(self._case, self._healed_ns)
         for period in quiet.periods:
@@ -145,6 +154,8 @@ class Liveness:
             return "the system file waives it"
         if self._case.notes("interrupted") and not self._case.notes(ALIVE_NOTE):
             return "the run was interrupted"
+        if first_change_of_model_ns(self._case) is not None:
+            return "an operator action or a disk error may have taken a node out of service"
         if not self._alive:
             return "the program had ended before the faults did"
         if not self.record.decisions and not self._case.plan.faults:
@@ -213,8 +224,7 @@ class Liveness:
 
     @cached_property
     def _knows_submissions(self) -> bool:
-        declared = self.record.declared
-        return bool(declared.has_load or declared.submitted) and not declared.single_decree
+        return self.record.knows_submissions and not self.record.declared.single_decree
 
     @cached_property
     def _new_decisions(self) -> list[Step]:
@@ -287,7 +297,7 @@ class Liveness:
         )
         violation = self._run.violation(text, first.line, rule=BEHIND_RULE, anomaly="Learner left behind")
         since_ns = self._last_payment_ns(learner, first.time_ns)
-        if self.record.declared.has_load:  # a follower may hear of a decision only with the next value
+        if self._has_probes:  # a follower may hear of a decision only with the next value
             later_ns = (request.time_ns for request in self.late_requests if request.time_ns > first.time_ns)
             since_ns = max(since_ns, next(later_ns, self._seen_ns()))
         return Debt(replace(violation, details={"instance": first.instance}), since_ns)

@@ -12,7 +12,7 @@ from harness.checkers.printed_steps import stops_short, why_ambiguous, why_empty
 from harness.checkers.withholding import withholding_excuses, without_violations
 from harness.consensus.checkers import agreement, validity, votes
 from harness.consensus.checkers.printed_record import ConsensusRecord, record_of
-from harness.consensus.system import CATCH_UP, PATTERNS, PROGRESS
+from harness.consensus.system import ACKNOWLEDGED, CATCH_UP, PATTERNS, PROGRESS
 from harness.record.line_matches import swallows_another
 from harness.record.results import CheckResult, Verdict
 
@@ -20,6 +20,7 @@ _PATTERNS_OF = {
     agreement.NAME: ("learned",),
     validity.NAME: ("learned", "submitted"),
     votes.NAME: ("learned", "promised", "accepted", "submitted"),
+    ACKNOWLEDGED: ("learned",),
     PROGRESS: PATTERNS,
     CATCH_UP: PATTERNS,
 }

@@ -4,19 +4,30 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox import assertions, complete_record, crashes, log_agreement, recovery, user_checkers
+from harness.checkers.blackbox import (
+    assertions,
+    complete_record,
+    crashes,
+    failovers,
+    log_agreement,
+    not_formed,
+    recovery,
+    user_checkers,
+)
 from harness.checkers.blackbox.facts import note
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.checkers.recorded import availability
-from harness.checkers.registry import entries, guarded, run_all
-from harness.consensus.checkers import agreement, liveness, validity, votes
+from harness.checkers.registry import Check, check_black_box, entries, guarded, run_all
+from harness.consensus.checkers import acknowledged, agreement, liveness, validity, votes
+from harness.consensus.checkers.client_values import is_plain_write
+from harness.consensus.checkers.known_quorums import first_change_of_model_ns
 from harness.consensus.checkers.pattern_errors import without_misreadings
 from harness.consensus.checkers.printed_record import record_of
 from harness.consensus.checkers.suspicious_steps import descents_in
 from harness.consensus.system import CATCH_UP, NOTE, PATTERNS, PROGRESS
 from harness.record.excuses import in_one_run
-from harness.record.results import CHECK_PREFIX, CheckResult, Verdict, Violation
+from harness.record.results import CHECK_PREFIX, CheckResult, Coverage, Verdict, Violation
 from nemesis.tolerance.fault_model import needless_on_streams
 
 LOG_INVARIANTS = "invariants"
@@ -24,23 +35,57 @@ LOG_INVARIANTS = "invariants"
 
 
 def check_consensus(case: Case) -> list[CheckResult]:
+    if note(case, NOTE).get("has_clients"):
+        return _check_with_clients(case)
     checkers = [
         (complete_record.NAME, complete_record.ABOUT, _check_record),
-        *entries((agreement, validity)),
-        (votes.NAME, votes.ABOUT, _check_votes),
+        *_OF_SAFETY,
         *entries((assertions,)),
         (crashes.NAME, crashes.ABOUT, _check_crashes),
-        (PROGRESS, liveness.ABOUT_PROGRESS, liveness.check_progress),
-        (CATCH_UP, liveness.ABOUT_CATCH_UP, liveness.check_catch_up),
+        _PROGRESS,
+        _CATCH_UP,
     ]
     if case.calls:
         checkers += entries((availability,))
+    results = _check_log(case, checkers)
+    return [*results, *user_checkers.check_all(case, taken=[result.name for result in results])]
+
+
+def _check_with_clients(case: Case) -> list[CheckResult]:
+    """The log's checks come first, because a broken promise is the cause of what the clients see later."""
+    if case.notes(not_formed.NOTE):
+        return list(check_black_box(case))
+    declared = record_of(case).declared
+    checkers = list(_OF_SAFETY)
+    if any(map(is_plain_write, case.calls)):
+        checkers += entries((acknowledged,))
+    if declared.received:
+        checkers.append(_PROGRESS)
+    of_log = _check_log(case, [*checkers, _CATCH_UP])
+    replaced = [complete_record.NAME, log_agreement.NAME]
+    if any(fault.episode for fault in case.plan.faults):  # the situations count the takeovers
+        replaced.append(failovers.NAME)
+    of_clients = list(check_black_box(case, without=replaced))
+    if PROGRESS in declared.waived:
+        of_clients = [_without_outages(case, result) for result in of_clients]
+    return [*run_all(entries((complete_record,)), case), *of_log, *of_clients]
+
+
+def _without_outages(case: Case, result: CheckResult) -> CheckResult:
+    if result.name != recovery.NAME:
+        return result
+    why = "the system file waives `progress`"
+    ended = list(recovery.ended_nodes(case)) if case.healed_ns is not None else []
+    return conclude(recovery.NAME, recovery.ABOUT, case, (), ended, why, coverage=Coverage(0, 0, "nodes", why=why))
+
+
+def _check_log(case: Case, checkers: list[tuple[str, str, Check]]) -> list[CheckResult]:
     results = without_misreadings(case, run_all(checkers, case))
     if _has_lost_steps(case):
         results = [_in_doubt(result) if result.name in _needing_all_lines(case) else result for result in results]
     if invariants := guarded(LOG_INVARIANTS, log_agreement.ABOUT, log_agreement.check_beside_learners, case):
         results.append(replace(invariants, name=LOG_INVARIANTS))
-    return [*results, *user_checkers.check_all(case, taken=[result.name for result in results])]
+    return results
 
 
 def _has_lost_steps(case: Case) -> bool:
@@ -51,7 +96,7 @@ def _has_lost_steps(case: Case) -> bool:
 def _needing_all_lines(case: Case) -> set[str]:
     """The checks that may take a missing line for a violation."""
     record = record_of(case)
-    names = {votes.NAME, PROGRESS, CATCH_UP}
+    names = {votes.NAME, acknowledged.NAME, PROGRESS, CATCH_UP}
     if not record.has_numbered_instances:
         names.add(agreement.NAME)
     if not record.declared.has_load:
@@ -68,7 +113,8 @@ def _in_doubt(result: CheckResult) -> CheckResult:
 
 def not_tried(case: Case, untried: Sequence[str], checks: Sequence[CheckResult]) -> tuple[str, ...]:
     """The kinds outside the fault model are no gap, but a skipped check is. A campaign has its own advice for ``votes``."""
-    in_model = set(note(case, NOTE).get("kinds", untried))
+    declared = note(case, NOTE)
+    in_model = set(untried if declared.get("gets_storms") else declared.get("kinds", untried))
     if case.plan.pace and case.plan.pace.streams_only:
         in_model -= needless_on_streams(untried)
     skipped = (CHECK_PREFIX + check.name for check in checks if check.not_tested and check.name != votes.NAME)
@@ -84,7 +130,7 @@ def disputed_instance(violation: Violation) -> str:
 
 def _check_votes(case: Case) -> CheckResult:
     """A suspicious step is worth a warning only if it has broken no rule."""
-    result = votes.check(case)
+    result = votes.check(case, until_ns=first_change_of_model_ns(case))
     if result.verdict is not Verdict.PASS:
         return result
     warnings = (descent.as_warning() for descent in descents_in(case))
@@ -113,3 +159,8 @@ def _check_record(case: Case) -> CheckResult:
         summary = next(iter(complete_record.truncated_logs(case)), overlong)
         return CheckResult(name, Verdict.INCONCLUSIVE, summary, stats={"unreadable": gaps}, about=about)
     return conclude(name, about, case, ("history", "faults", "end"), [], summary, coverage=all_of(lines, "lines"))
+
+
+_OF_SAFETY = [*entries((agreement, validity)), (votes.NAME, votes.ABOUT, _check_votes)]
+_PROGRESS = (PROGRESS, liveness.ABOUT_PROGRESS, liveness.check_progress)
+_CATCH_UP = (CATCH_UP, liveness.ABOUT_CATCH_UP, liveness.check_catch_up)

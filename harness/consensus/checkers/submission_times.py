@@ -12,7 +12,7 @@ from harness.consensus.checkers.step_order.uncertainty import Uncertainty
 
 
 class Submissions:
-    """A value that every node has refused was not submitted."""
+    """A value that every node has refused was not submitted. A workload's command may be refused after it was logged."""
 
     def __init__(self, case: Case) -> None:
         self._case = case
@@ -24,7 +24,7 @@ class Submissions:
             self._lines[step.value].append(step)
         self._offered_ns: dict[str, float] = {}
         for request in record.requests if record.declared.has_load else ():
-            if not request.is_refused:
+            if record.has_workload or not request.is_refused:
                 offers_ns = [request.time_ns, *(time_ns for time_ns, _ in request.refusals)]
                 self._offered_ns.setdefault(request.value, min(offers_ns) - ROUNDING_NS)
 

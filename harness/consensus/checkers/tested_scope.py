@@ -4,11 +4,13 @@ from collections import Counter
 from collections.abc import Sequence
 
 from harness.checkers.blackbox.facts import declared as declared_checks
-from harness.checkers.blackbox.facts import note
+from harness.checkers.blackbox.facts import note, verifications
 from harness.checkers.case import Case
 from harness.consensus.checkers.printed_record import ConsensusRecord, record_of
 from harness.consensus.checkers.tried_circumstances import circumstances_in
+from harness.record import aimed_reads
 from harness.record.scope import Scope
+from nemesis.faults.clients import DONE
 from nemesis.plan import Pace
 from nemesis.strategies.consensus.time_scale import pace_in_words
 
@@ -33,7 +35,20 @@ def scope_of(case: Case) -> Scope:
         has_takeover=bool(plan.pace and plan.pace.takeover_ns),
         has_invariants=bool(checks.agreement or checks.never_decreases),
         circumstances=circumstances_in(case, None if transports is None else tuple(transports)),
+        has_clients=declared.has_clients,
+        has_storms=declared.gets_storms,
+        service=_service_counts(case),
+        unchecked=declared.unchecked,
     )
+
+
+def _service_counts(case: Case) -> dict[str, int]:
+    counts = {aimed_reads.IN_WORDS[moment]: reads for moment, reads in note(case, aimed_reads.NOTE).items()}
+    compared = (row for row in verifications(case) if len(row.evidence.get("digests", {}).get("digests", ())) > 1)
+    counts["comparisons of digests"] = sum(1 for _ in compared)
+    outcomes = (outcome for row in case.faults for outcome in row.evidence.get("outcomes", {}).values())
+    counts["operator actions"] = sum(outcome == DONE for outcome in outcomes)
+    return {name: number for name, number in counts.items() if number}
 
 
 def _cluster_in_words(record: ConsensusRecord) -> str:

@@ -2,7 +2,8 @@
 
 It records only what it has submitted. The learners' output shows later what became of each value. The harness sends
 these commands: ``prepare`` (call ``setup`` and ``ready``), ``start``, ``avoid NODE``, ``restarted NODE``, ``probe`` (go on
-with one value at a time), ``quiet`` (sleep until a value is due), ``stop`` and ``finish``.
+with one value at a time), ``quiet`` (sleep until a value is due), ``act``, ``verify``, ``end_verify``, ``stop`` and
+``finish``.
 
 An *offer* is one call that gives a value to a node. Each has an ``invoke`` row, and a second row if the call raised. Only
 ``Refused`` says that the value was not taken. After any other error, even of the connection, it may have been.
@@ -18,30 +19,28 @@ from collections.abc import Sequence
 from contextlib import suppress
 from itertools import count
 from pathlib import Path
-from typing import Any
 
 import msgspec
 
 from harness.clients.caller import close, describe_exception
 from harness.clients.context import current_context, open_system
-from harness.clients.operator_hooks import Restarts
+from harness.clients.operator_hooks import Actions, Restarts
 from harness.clients.rate_limit import RateLimit
+from harness.consensus.clients.digests import Digests
 from harness.consensus.clients.standard_input import Typist
-from harness.consensus.system import Consensus, load_hook, probe_interval_s
+from harness.consensus.system import defines, load_hook, probe_interval_s
 from harness.record.rows import SUBMISSIONS, Operation, OperationType, RowWriter
 from harness.systems.async_methods import awaited
 from harness.systems.launching.node_command import command_words
 from harness.systems.loading.find import as_system_mistake
 from harness.systems.loading.hooks import client_nodes
-from harness.systems.system import Cluster, Node, Refused
+from harness.systems.system import Cluster, Node, Refused, System
 from nemesis.draws import stream
 from nemesis.plan import SECOND, Plan, Workload
 from paxos_impl.ipc.seq_queue import SeqQueue
 
 FIRST_VALUE = 1_000_001
 """Values are numbers, because some programs take nothing else. They are easy to tell from instances and ballots."""
-KEY = "1"
-"""The key for a client's ``write``."""
 TICK_S = 0.1
 QUIET_TICK_S = 3600.0
 MAX_THREADS = 1000
@@ -51,7 +50,7 @@ READY = "ready"
 class Submitter:
     """Calls the system's hook. That may block, so each call that finds all threads busy starts another."""
 
-    def __init__(self, system: Consensus, cluster: Cluster, writer: RowWriter, limit: RateLimit | None = None) -> None:
+    def __init__(self, system: System, cluster: Cluster, writer: RowWriter, limit: RateLimit | None = None) -> None:
         self._system = system
         self._cluster = cluster
         self._writer = writer
@@ -126,14 +125,8 @@ class Submitter:
             awaited(self._system.submit(value, node, self._cluster))
         elif self._hook == "submit_command":
             self._send_to_program(value, node)
-        elif self._hook == "submit_line":
-            self._typists[node].type(awaited(self._system.submit_line(value, node, self._cluster)))
         else:
-            client: Any = awaited(self._system.connect(node, self._cluster))
-            try:
-                awaited(client.write(KEY, value))
-            finally:
-                close(client)
+            self._typists[node].type(awaited(self._system.submit_line(value, node, self._cluster)))
 
     def _send_to_program(self, value: str, node: Node) -> None:
         """A program that has ended is started again, since it may have lost its node."""
@@ -157,13 +150,15 @@ class Submitter:
 class _Load:
     """The values come in bursts of ``workload.clients``, each for another node, so that proposers compete."""
 
-    def __init__(self, plan: Plan, system: Consensus, cluster: Cluster, submitter: Submitter) -> None:
+    def __init__(self, plan: Plan, system: System, cluster: Cluster, submitter: Submitter) -> None:
         self._workload = plan.workload
         self._system = system
         self._cluster = cluster
         self._submitter = submitter
         self._nodes = list(client_nodes(system, cluster))
         self._restarts = Restarts(system, cluster)
+        self.actions = Actions(system, cluster)
+        self.digests = Digests(system, cluster)
         self._draw = stream(f"{plan.seed}/load")
         self._turns = count(plan.seed)
         self._probe_s = probe_interval_s(plan.workload)
@@ -189,6 +184,12 @@ class _Load:
                 self._nodes = [node for node in self._nodes if node.number != int(number)] or self._nodes
             case ["restarted", number]:
                 self._restarts.begin(number)
+            case ["act", key, action, number]:
+                self.actions.begin(key, action, self._cluster.nodes[int(number)])
+            case ["verify", order]:
+                self.digests.begin(order)
+            case ["end_verify"]:
+                self.digests.end()
 
     def _prepare(self) -> None:
         self.state = "setup() or ready() has not returned"
@@ -206,12 +207,15 @@ class _Load:
         awaited(self._system.setup(self._cluster))
 
     def _check_ready(self) -> None:
-        for node in self._nodes:
+        for node in self._nodes if defines(self._system, "ready") else ():
             if not awaited(self._system.ready(node, self._cluster)):
                 raise TimeoutError(f"ready() is false for {node.name}")
 
     def submit_due(self) -> None:
         if time.monotonic() < self.due_s:
+            return
+        if self.digests.is_comparing:
+            self.due_s = time.monotonic() + TICK_S
             return
         burst = self._burst()
         if burst and not self._submitter.limit.admits(burst):
@@ -240,7 +244,7 @@ class _Load:
         self._submitter.submit(node, others if offers_again else ())
 
 
-def _rate_limit(workload: Workload, system: Consensus) -> RateLimit:
+def _rate_limit(workload: Workload, system: System) -> RateLimit:
     """A higher rate in the plan is the user's own choice, and overrides ``max_rate``."""
     if workload.rate <= system.max_rate:
         return RateLimit(system.max_rate)
@@ -250,7 +254,6 @@ def _rate_limit(workload: Workload, system: Consensus) -> RateLimit:
 def run_submissions(connection: SeqQueue, plan_text: bytes, cluster: Cluster, directory: str) -> None:
     """The main function of the load process. Its reports also tell the harness that it is alive."""
     plan, system, _ = open_system(plan_text)
-    assert isinstance(system, Consensus)
     submitter = Submitter(system, cluster, RowWriter(Path(directory, SUBMISSIONS)), _rate_limit(plan.workload, system))
     load = _Load(plan, system, cluster, submitter)
     command = ""
@@ -258,11 +261,12 @@ def run_submissions(connection: SeqQueue, plan_text: bytes, cluster: Cluster, di
     reported: dict[str, object] = {}
     while command != "finish":
         report = {"order": command_number, "state": load.state, "second": int(time.monotonic())}
+        report |= {"actions": dict(load.actions.outcomes), "verification": load.digests.report}
         if report != reported:
             connection.put(msgspec.msgpack.encode(report))
             reported = report
         with suppress(queue.Empty):
-            wait_s = min(load.tick_s, max(0, load.due_s - time.monotonic()))
+            wait_s = min(TICK_S if load.digests.is_comparing else load.tick_s, max(0, load.due_s - time.monotonic()))
             command, command_number = msgspec.msgpack.decode(connection.get(timeout=wait_s))
             load.execute(command)
         load.submit_due()

@@ -81,7 +81,11 @@ class Observed(NamedTuple):
     def latency_ns(self) -> int:
         """The least of any value, because the others may have waited for the first election. 0 if none was learned."""
         requests = self.record.requests
-        return min((one.learned_ns - one.time_ns for one in requests if one.learned_ns is not None), default=0)
+        latencies_ns = [one.learned_ns - one.time_ns for one in requests if one.learned_ns is not None]
+        if self.record.declared.has_clients and not requests:
+            changes = (call for call in self.case.calls if call.type == "ok" and not self.case.is_read(call))
+            latencies_ns = [call.ret_ns - call.call_ns for call in changes if call.ret_ns]
+        return min(latencies_ns, default=0)
 
     def can_afford(self, duration_ns: int) -> bool:
         """Whether a run of this length is cheap enough, even if it is as busy as this one."""

@@ -13,7 +13,7 @@ from harness.checkers.case import Case
 from harness.consensus.checkers import agreement, validity, votes
 from harness.consensus.checkers.printed_record import quoted, record_of
 from harness.consensus.fault_model import planned_fault_model
-from harness.consensus.planning import STRATEGY
+from harness.consensus.searches import STRATEGY
 from harness.consensus.system import load_hook
 from harness.consensus.trial.pace import SCRIPT_INSTANCES, Observed, measure_pace
 from harness.consensus.trial.unreached_addresses import failed_calls_hint
@@ -96,8 +96,9 @@ class _Trial:
 
     def _calm_plan(self, duration_ns: int) -> Plan:
         plan = self._plan
-        load = replace(plan.workload, clients=1, rate=min(plan.workload.rate, RATE), warms_up=False)
-        return replace(plan, faults=(), strategy="", duration_ns=duration_ns, workload=load)
+        load = replace(plan.workload, clients=1, together=1, rate=min(plan.workload.rate, RATE), warms_up=False)
+        calm = replace(plan, faults=(), storm=None, final_power_cut=False, strategy="")
+        return replace(calm, duration_ns=duration_ns, workload=load)
 
     def _wait_for_first_value(self, calm: Observed) -> Observed:
         """A slow program may need longer than the usual recovery time for its first election."""

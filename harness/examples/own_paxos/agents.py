@@ -41,7 +41,8 @@ class Agent:
         while True:
             self.socket.settimeout(max(0.001, self.deadline - time.monotonic()))
             with contextlib.suppress(TimeoutError):
-                message = json.loads(self.socket.recv(65536))
+                data, self.source = self.socket.recvfrom(65536)
+                message = json.loads(data)
                 getattr(self, "on_" + message.pop("kind"))(**message)
             if time.monotonic() >= self.deadline:
                 self.set_timer()
@@ -94,6 +95,8 @@ class Proposer(Agent):
         super().__init__(role, number)
         self.pending = []
         self.log = []
+        self.data = {}
+        self.clients = {}  # a pending command -> the address of its client
         self.highest = 0
         self.ballot = None
 
@@ -101,6 +104,24 @@ class Proposer(Agent):
         self.pending.append(value)
         if self.ballot is None:
             self.prepare()
+
+    def on_command(self, text):
+        """A client sends `write KEY VALUE` or `read KEY ID`, and waits. A read goes through the log too."""
+        self.clients[text] = self.source
+        self.on_submit(text)
+
+    def execute(self, text):
+        match text.split():
+            case ["write", key, value]:
+                self.data[key] = value
+                return None
+            case ["read", key, _]:
+                return self.data.get(key)
+
+    def finish(self, text, result):
+        self.pending = [other for other in self.pending if other != text]
+        if text in self.clients:
+            self.socket.sendto(json.dumps(result).encode(), self.clients.pop(text))
 
     def on_timeout(self):
         self.prepare()
@@ -134,7 +155,7 @@ class Proposer(Agent):
         if len(self.voters) == MAJORITY:
             self.broadcast("learner", "chosen", instance=instance, values=[value])
             self.log.append(value)
-            self.pending = [other for other in self.pending if other != value]
+            self.finish(value, self.execute(value))
             self.prepare()
 
     def on_query(self, sender, instance):

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from harness.failures.reproducing.reach import Reach, reach_of
 from harness.failures.reproducing.runner import Attempt, Tactics
 from harness.failures.reproducing.waits import when_it_came
-from harness.plugins.registry import plugin_for
+from harness.plugins.registry import has_own_steps, plugin_for
 from harness.record.results import Verdict
 from nemesis.faults import Fault
 from nemesis.faults.verify import VERIFY
@@ -68,7 +68,7 @@ class Variations:
         # so that its site merely counts as not reached.
         faults = tuple(replace(fault, scenario=fault.scenario or "retest") for fault in stored.faults)
         self.stored = replace(stored, faults=faults)
-        at_pace = plugin_for(stored).at_pace
+        at_pace = plugin_for(stored).at_pace if has_own_steps(stored) else None
         self.paced: Paced = at_pace(self.stored, pace, measured.waits) if at_pace and pace else Paced((self.stored,))
         self.patience = 1
         self.has_given_up = False

@@ -24,6 +24,7 @@ from harness.systems.loading.hooks import (
     services_of,
     trusted_names,
 )
+from harness.systems.printed_log import LOG_MEMBERS
 from harness.systems.service import invalid_services, role_of
 from harness.systems.system import OPTIONAL_MEMBERS, REQUIRED_MEMBERS, System
 from harness.workloads.specified.loading import WORKLOAD_BASES
@@ -47,7 +48,7 @@ def invalid_class(class_: type[System], file: Path, similarity: float) -> Iterat
     known = (*REQUIRED_MEMBERS, *OPTIONAL_MEMBERS)
     own = own_members(class_)
     for name, value in own.items():
-        if name in vars(System) or name.startswith("_"):
+        if hasattr(System, name) or name.startswith("_"):
             continue
         near = difflib.get_close_matches(name, known, n=1, cutoff=similarity)
         if near and near[0] not in own:
@@ -60,8 +61,8 @@ def invalid_class(class_: type[System], file: Path, similarity: float) -> Iterat
     can_connect = class_.connect is not System.connect or "connect_cluster" in own or has_hook(class_, "client_command")
     if not can_connect and plugin_of(class_).checks_answers:
         yield (
-            f"{subject} does not say how a client connects; add the method connect(self, node, cluster), or derive it "
-            "from Consensus if its learners print what they decide"
+            f"{subject} does not say how a client connects; add the method connect(self, node, cluster), or declare "
+            "`learned` if its nodes print what they decide"
         )
 
 
@@ -78,6 +79,17 @@ def invalid_members(system: System) -> Iterator[str]:
     yield from _invalid_images(system)
     if find_mistakes := plugin_of(system).mistakes:
         yield from find_mistakes(system)
+    else:
+        yield from _log_members_without_log(system)
+
+
+def _log_members_without_log(system: System) -> Iterator[str]:
+    """One that the class uses itself is a helper."""
+    class_ = type(system)
+    unused = own_members(class_).keys() - referenced_names(class_) - set(system.actions)
+    for name in LOG_MEMBERS:
+        if name in unused:
+            yield f"{name} has no effect without the pattern `learned`; declare that, or remove or rename {name}"
 
 
 def _malformed_members(system: System) -> Iterator[str]:
@@ -119,6 +131,8 @@ def misspelt_hooks(system: System) -> Iterator[str]:
     class_ = type(system)
     own = own_members(class_)
     known = [name for name in dir(base_class_of(system)) if not name.startswith("_")]
+    if not system.learned:
+        known = [name for name in known if name == "learned" or name not in LOG_MEMBERS]
     for name in sorted(own.keys() - referenced_names(class_) - set(known)):
         near = [hook for hook, synonyms in SYNONYMS.items() if name in synonyms]
         near += difflib.get_close_matches(name.lower(), known, n=1, cutoff=SIMILARITY_TO_WARN)

@@ -10,8 +10,9 @@ from functools import cache
 from types import NoneType, UnionType
 from typing import Any, ClassVar
 
-from harness.plugins.registry import base_class_of
+from harness.plugins.registry import base_class_of, plugin_of
 from harness.systems.loading.hooks import roles_of
+from harness.systems.printed_log import LOG_MEMBERS
 from harness.systems.system import System
 
 _CHECKED_BY_HOOKS = ("cluster_sizes", "roles", "trusted", "image", "services", "workload", "consistency")
@@ -49,7 +50,8 @@ def unusable_values(system: System) -> Iterator[str]:
 def _attributes(system: System) -> Iterator[tuple[str, Any, Any]]:
     for name, hint in annotations_of(base_class_of(system)).items():
         is_replaced = name == "nodes" and roles_of(system)
-        if name not in (*_CHECKED_BY_HOOKS, *_CHECKED_WITH_CONTENT) and not is_replaced:
+        is_helper = name in LOG_MEMBERS and not plugin_of(system).checks_printed_lines
+        if name not in (*_CHECKED_BY_HOOKS, *_CHECKED_WITH_CONTENT) and not is_replaced and not is_helper:
             yield name, getattr(system, name), hint
 
 

@@ -83,6 +83,8 @@ class Stages:
         """The faults that have fired, with names in place of a step's target."""
         self.arm_later: Callable[[int], None] = lambda index: None
         """It gets a fault whose trigger must be armed after its ``wait_ns``."""
+        self.on_step: Callable[[PrintedStep, list[str], Ballots], None] = lambda step, events, ballots: None
+        """It gets every step, with the events that it is in any instance."""
         self.on_skipped: Callable[[int, str], None] = lambda index, why: None
         """It gets a fault that will never begin, and what became of its trigger."""
 
@@ -120,7 +122,9 @@ class Stages:
             if step is None:
                 continue
             is_away = self.is_away(step.party, active)
-            events = self._postpone(step, self._ballots.add(step), is_away)
+            own_events = self._ballots.add(step)
+            self.on_step(step, own_events, self._ballots)
+            events = self._postpone(step, own_events, is_away)
             if events and self._episodes and not is_away:
                 yield step, self._in_episode(self._episodes[0], step, events)
 

@@ -7,7 +7,7 @@ Most runs play *episodes*. Each stops a few ballots of one instance, one after t
 * ``chain_faults.py`` turns a chain into an episode, with ``stop_events.py`` and ``stage_faults.py``.
 * ``agenda.py`` chooses the chains of a run. It begins with ``aims.py``, and steers by ``states.py`` and ``../explored.py``.
 * ``circumstances.py`` varies the load and the links, independently of the chains.
-* ``sequence.py`` and ``search.py`` put these together for one ``run.py``.
+* ``sequence.py`` and ``search.py`` put these together for one ``run.py``, and ``operator_steps.py`` adds actions and digests.
 
 ``noise.py`` generates timed faults for the other runs, and ``one_by_one.py`` those of a run in real time.
 ``program.py`` and ``time_scale.py`` hold what the system file and the trial say about the program.

@@ -1,5 +1,6 @@
 """What the generator knows of a program: its fault model, its pace, and which steps it prints."""
 
+from collections.abc import Mapping
 from typing import NamedTuple
 
 from nemesis.strategies.consensus.time_scale import TimeScale
@@ -19,10 +20,19 @@ class Printed(NamedTuple):
     claims_progress: bool = True
 
 
+class Operator(NamedTuple):
+    """What the system file lets an operator do."""
+
+    actions: tuple[str, ...] = ()
+    undone_by: Mapping[str, str] = {}
+    has_digest: bool = False
+
+
 class Program(NamedTuple):
     model: FaultModel
     scale: TimeScale
     printed: Printed = Printed()
+    operator: Operator = Operator()
 
     @property
     def can_take_agents_away(self) -> bool:

@@ -11,6 +11,7 @@ from nemesis.strategies.consensus.chain_faults import episode_faults
 from nemesis.strategies.consensus.circumstances import Links
 from nemesis.strategies.consensus.noise import Noise, on_links
 from nemesis.strategies.consensus.one_by_one import one_by_one
+from nemesis.strategies.consensus.operator_steps import Episode, with_operator_steps
 from nemesis.strategies.consensus.run import Run
 from nemesis.strategies.consensus.sequence import chains_of
 from nemesis.tolerance.fault_model import USUAL_KINDS, named_nodes
@@ -54,14 +55,18 @@ def _episodes(run: Run) -> Iterator[Fault]:
     run = run._replace(program=run.circumstances.applied_to(run.program))
     draw = stream(f"{run.seed}/episodes")
     yield from _links(run)
-    for episode, chain in enumerate(chains_of(run, draw), 1):
+    episodes = []
+    for number, chain in enumerate(chains_of(run, draw), 1):
         skipped = between(draw, *DENSE_INSTANCES) if run.circumstances.is_dense else 0
-        yield from episode_faults(run.program, chain, draw, episode=episode, skipped_instances=skipped)
+        faults = episode_faults(run.program, chain, draw, episode=number, skipped_instances=skipped)
+        episodes.append(Episode(chain, list(faults)))
+    for number, steps in enumerate(with_operator_steps(run, episodes), 1):
+        yield from (replace(fault, episode=number) for fault in steps)
 
 
 def _links(run: Run) -> Iterator[Fault]:
     """They are only slow enough for a cut to fall between the copies of a broadcast."""
-    model, scale, _ = run.program
+    model, scale = run.program.model, run.program.scale
     delay_ns, jitter_ns = (min(time_ns, LONGEST_NS) for time_ns in (scale.reaction_ns, scale.spread_ns))
     yield from on_links(model, "delay", model.nodes, "both", delay_ns=delay_ns, jitter_ns=jitter_ns)
     links = run.circumstances.links

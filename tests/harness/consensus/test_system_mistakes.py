@@ -42,7 +42,7 @@ def plan_with(line, seed=5, **options):
         ("accepted = '(?P<ballot>.) (?P<value>.)'", "single_decree"),
         ("def submit(self, value): ...", "submit(self, value, node, cluster)"),
         ("def submit(self, value, node, cluster): ...", "client_roles"),
-        ("def digest(self, node, cluster): ...", "no effect"),
+        ("def leader(self, cluster): ...", "no effect"),
     ],
 )
 def test_mistake_is_refused(line, advice):

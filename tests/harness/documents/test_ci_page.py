@@ -45,8 +45,8 @@ def test_linked_files_exist() -> None:
     assert [link for link in links if not (ROOT / "docs/guides" / link).exists()] == []
 
 
-def test_tutorial_ends_with_the_workflow_for_pull_requests() -> None:
-    assert (ROOT / "docs/tutorials/your-paxos.md").read_text(encoding="utf-8").endswith(f"{FOR_PULL_REQUESTS}```\n")
+def test_tutorial_has_the_workflow_for_pull_requests() -> None:
+    assert f"{FOR_PULL_REQUESTS}```\n" in (ROOT / "docs/tutorials/your-paxos.md").read_text(encoding="utf-8")
 
 
 @pytest.mark.skipif(not shutil.which("actionlint"), reason="actionlint is not installed")

@@ -8,8 +8,9 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from harness import Consensus, System
+from harness import Consensus
 from harness.consensus import gate_scope
+from harness.consensus.system_mistakes import NEED_CLIENTS
 from harness.findings.known import HEADER
 from harness.record.own_commit import PACKAGE_ROOT
 from harness.regression import text
@@ -21,6 +22,7 @@ from harness.regression.system.scope.comparison import ScopeComparison, aspects_
 from harness.regression.system.scope.examples import examples
 from harness.regression.system.scope.known import newly_known
 from harness.runs.system_plan import PlanOptions, base_plan
+from harness.systems.printed_log import LOG_MEMBERS
 from tests.harness.regression.repositories import commit, new_repository
 
 HEAD_OF_FILE = """
@@ -48,6 +50,9 @@ class Script(Consensus):
 class Paxos(Script):
     restarts = True
     def submit(self, value, node, cluster): ...
+
+class Service(Store):
+    learned = Script.learned
 """
 ROLES = "roles = {'proposer': 2, 'acceptor': 3}; client_roles = ('proposer',)"
 VOTE = r"accepted = r'vote (?P<instance>\d+) (?P<ballot>\d+) (?P<value>.*)'"
@@ -122,9 +127,12 @@ OF_CONSENSUS = [
     ("no_op", "", "no_op = 'noop'"),
     ("no_op", "no_op = 'noop'", "no_op = 'noop|None'"),
 ]
-NARROWER = [("Store", *case) for case in (*SHARED, *OF_SYSTEM)] + [
-    ("Paxos", *case) for case in (*SHARED, *OF_CONSENSUS)
+NARROWER = [
+    *(("Store", *case) for case in (*SHARED, *OF_SYSTEM)),
+    *(("Paxos", *case) for case in (*SHARED, *OF_CONSENSUS) if case[0] not in NEED_CLIENTS),
+    *(("Service", *case) for case in OF_SYSTEM if case[0] != "trusted"),
 ]
+ASPECTS_OF = {"Store": system_members.ASPECTS, "Paxos": gate_scope.ASPECTS, "Service": gate_scope.ASPECTS_WITH_CLIENTS}
 NO_LINES = Evidence(Seen(), Seen())
 
 
@@ -145,17 +153,16 @@ def narrowings(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("class_", "aspects", "reasons"),
+    ("aspects", "refused"),
     [
-        (System, system_members.ASPECTS, [system_members.NOT_COMPARED]),
-        (Consensus, gate_scope.ASPECTS, [system_members.NOT_COMPARED, gate_scope.NOT_COMPARED]),
+        pytest.param(system_members.ASPECTS, LOG_MEMBERS, id="without a log"),
+        pytest.param(gate_scope.ASPECTS_WITH_CLIENTS, (), id="with a log"),
     ],
-    ids=["System", "Consensus"],
 )
-def test_each_member_is_compared_or_has_a_reason(class_, aspects, reasons):
+def test_each_member_is_compared_or_has_a_reason(aspects, refused):
     compared = {member for aspect in aspects for member in aspect.members} - {"__class__"}
-    excused = {member for table in reasons for members in table.values() for member in members}
-    assert compared | excused == {name for name in dir(class_) if not name.startswith("_")}
+    excused = {member for members in system_members.NOT_COMPARED.values() for member in members} | set(refused)
+    assert compared | excused == {name for name in dir(Consensus) if not name.startswith("_")}
     assert not compared & excused
     assert len({aspect.name for aspect in aspects}) == len(aspects)
 
@@ -163,8 +170,7 @@ def test_each_member_is_compared_or_has_a_reason(class_, aspects, reasons):
 @pytest.mark.sampled
 @pytest.mark.parametrize(("parent", "member", "wide", "narrow"), NARROWER, ids=[" ".join(one[:2]) for one in NARROWER])
 def test_narrower_declaration_is_named_and_the_wider_one_passes(narrowings, parent, member, wide, narrow):
-    aspects = gate_scope.ASPECTS if parent == "Paxos" else system_members.ASPECTS
-    expected = {f"narrower {aspect.name}" for aspect in aspects if member in aspect.members}
+    expected = {f"narrower {aspect.name}" for aspect in ASPECTS_OF[parent] if member in aspect.members}
     assert expected & {one.name.partition(" (")[0] for one in narrowings(parent, wide, narrow)}
     assert narrowings(parent, narrow, wide) == []
 

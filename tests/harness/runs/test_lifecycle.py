@@ -6,8 +6,8 @@ import inspect
 import pytest
 
 from harness.checkers import registry
-from harness.consensus import procedure as consensus_procedure
 from harness.consensus.checkers import registry as consensus_registry
+from harness.consensus.running import procedure as consensus_procedure
 from harness.runs import black_box
 
 BELONG_TO_LIFECYCLE = {"stop_agents", "sync_disks", "before_load", "disks", "unavailable_kinds", "check_targets"}

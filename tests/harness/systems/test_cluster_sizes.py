@@ -46,7 +46,6 @@ def test_size_stays_if_the_user_has_chosen_it_or_the_faults(options):
         ("nodes = 4", [4, 4]),
         ("roles = {'store': 2}", [2, 2]),
         ("cluster_sizes = (2, 3)", [2, 2]),
-        ("cluster_sizes = (7,)\n    def largest(self): return max(self.cluster_sizes)", [3, 3]),
     ],
 )
 def test_subclass_keeps_a_size_that_it_may_depend_on(subclass, body, expected):

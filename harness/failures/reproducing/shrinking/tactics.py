@@ -34,7 +34,7 @@ from harness.failures.reproducing.shrinking.remover import Remover
 from harness.failures.reproducing.shrinking.rewrites import FEW_FAULTS
 from harness.failures.reproducing.shrinking.scripting.reducer import CallReducer
 from harness.failures.reproducing.shrinking.state import ShrinkState
-from harness.plugins.registry import plugin_for
+from harness.plugins.registry import has_own_steps, plugin_for
 from nemesis.faults.verify import count_faults
 from nemesis.plan import Plan, Workload
 from nemesis.plan.variations import variation
@@ -67,10 +67,11 @@ class BlackBoxTactics:
     def variation(self, plan: Plan, number: int) -> Plan:
         varied = variation(plan, number, MILD)
         adjust = plugin_for(plan).adjust_variation
-        return adjust(varied) if adjust else varied
+        return adjust(varied) if adjust and has_own_steps(plan) else varied
 
     def reduce(self, best: Best) -> None:
-        if own_steps := plugin_for(best.plan).reduce:
+        own_steps = plugin_for(best.plan).reduce
+        if own_steps and has_own_steps(best.plan):
             own_steps(best)
             return
         state = ShrinkState(best, deterministic=self.deterministic)

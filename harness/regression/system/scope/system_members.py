@@ -9,7 +9,7 @@ from typing import Any
 
 from harness.consistency_levels import EVENTUAL, ISOLATION, LEVELS, LINEARIZABLE, SEQUENTIAL, SESSION
 from harness.own_files import is_own_file
-from harness.plugins.registry import base_class_of
+from harness.plugins.registry import CLIENT_HOOKS, base_class_of
 from harness.regression.system.scope import aspects, patterns
 from harness.regression.system.scope.aspects import Aspect, Evidence, Loss, names_in
 from harness.regression.system.scope.fingerprint import detailed_fingerprint, fingerprint
@@ -31,7 +31,7 @@ NOT_COMPARED = {
     ),
     "It is a part of the program, which the runs judge.": (
         *("command", "processes", "prepare", "setup", "after_restart", "environment", "files", "ready"),
-        *("image", "services", "start_date", "terminal", "refuses_root"),
+        *("image", "services", "start_date", "terminal", "refuses_root", "shared_localhost"),
     ),
     "A run that exceeds it does not pass.": ("memory_mb", "disk_mb", "processor_s", "workload_settings"),
     "It has no effect in virtual time.": ("isolated", "shared_directories"),
@@ -39,7 +39,6 @@ NOT_COMPARED = {
     "The harness provides it.": ("chosen", "setting", "workload_setting"),
 }
 """Reason -> members."""
-CLIENT_HOOKS = ("connect", "connect_cluster", "client_command")
 NO_LONGER_INJECTED = "the fault `{}` is no longer injected"
 FEWER_SPARE = "progress is required with {new} {nodes} down, instead of {old}"
 
@@ -225,12 +224,15 @@ WITH_CLIENTS = (
     aspects.code("actions", "action", _actions),
     aspects.code("digest", "method `digest`", _digest),
 )
+OPERATIONS = aspects.demands(
+    "operations", "the clients no longer offer `{}`", lambda system, _: offers(system), CLIENT_HOOKS
+)
 ASPECTS = (
     Aspect("faults", ["excluded_faults"], _faults, _fewer_faults),
     aspects.demands("child_faults", "forked processes no longer get the fault `{}`", _child_faults),
     per_role("quorums", FEWER_SPARE, _spare, ["quorum_sizes"]),
     load_aspect(CLIENT_HOOKS),
-    aspects.demands("operations", "the clients no longer offer `{}`", lambda system, _: offers(system), CLIENT_HOOKS),
+    OPERATIONS,
     *SHARED,
     *WITH_CLIENTS,
 )

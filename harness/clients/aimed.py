@@ -1,0 +1,89 @@
+"""Sends requests at the moments at which a replicated service is most likely to answer wrongly.
+
+The harness reports each moment as ``aim MOMENT NODE``. The requests are ordinary operations of the history, and read
+what was acknowledged last. Each has a new client that begins at that node.
+"""
+
+import threading
+import time
+from collections import Counter
+from typing import Any
+
+from harness.clients.black_box import BlackBoxClients
+from harness.clients.courier import dismiss
+from harness.record.aimed_reads import Moment
+from harness.workloads.workload import Request
+
+READS_PER_ABSENCE = 4
+"""The first changes that are acknowledged during an absence may still be those of the absent node."""
+PAUSES_S = (0.02, 0.05, 0.1, 0.2, 0.4)
+"""A node that has just restarted may not listen yet, and one that was just elected may not know it."""
+
+
+class AimedRequests:
+    def __init__(self, clients: BlackBoxClients) -> None:
+        self.sent: Counter[Moment] = Counter()
+        """The reads, by moment."""
+        self._clients = clients
+        self._latest: tuple[Request, Any] | None = None
+        """The change that was acknowledged last, and its answer."""
+        self._absent: dict[int, int] = {}
+        """The position of each node that is cut off or paused -> how many more reads it gets."""
+        clients.on_change = self._read_at_absent_nodes
+
+    def execute(self, moment: Moment, node: int) -> None:
+        clients = self._clients
+        if node not in clients.numbers or not clients.workload.can_probe():
+            return
+        position = clients.numbers.index(node)
+        if moment is Moment.ABSENT:
+            self._absent[position] = READS_PER_ABSENCE
+            return
+        self._absent.pop(position, None)
+        self._read(position, moment)
+        if moment is Moment.ELECTED:
+            self._change(position)
+
+    def _read_at_absent_nodes(self, change: Request, answer: Any) -> None:
+        self._latest = change, answer
+        for position, reads_left in list(self._absent.items()):
+            if reads_left > 0:
+                self._absent[position] = reads_left - 1
+                self._read(position, Moment.ABSENT)
+
+    def _read(self, position: int, moment: Moment) -> None:
+        clients = self._clients
+        if self._latest is None or not clients.is_sending:
+            return
+        with clients.lock:
+            reads = clients.workload.reads_after(*self._latest)
+            read = reads[0] if reads else clients.workload.probe(position)
+        if read is not None:
+            self.sent[moment] += 1
+            self._send(position, read, () if moment is Moment.ABSENT else PAUSES_S)
+
+    def _change(self, position: int) -> None:
+        """The usual clients may still be waiting for the old leader, whose state this change makes stale."""
+        clients = self._clients
+        if self._latest is None or not clients.is_sending:
+            return
+        with clients.lock:
+            change = clients.workload.next_of(clients.plan.workload.clients + position, self._latest[0].f)
+        if change is not None:
+            self._send(position, change, pauses_s=())
+
+    def _send(self, position: int, request: Request, pauses_s: tuple[float, ...]) -> None:
+        threading.Thread(target=self._ask, args=(position, request, pauses_s), name="aimed", daemon=True).start()
+
+    def _ask(self, position: int, request: Request, pauses_s: tuple[float, ...]) -> None:
+        clients = self._clients
+        probe = clients.probe_client(position)
+        outcome = clients.ask(probe, request, time.monotonic_ns())
+        for pause_s in pauses_s:
+            if outcome.type == "ok" or probe.timed_out:
+                break
+            time.sleep(pause_s)
+            if not clients.is_sending:
+                break
+            outcome = clients.ask(probe, request, time.monotonic_ns())
+        dismiss(probe)

@@ -1,0 +1,246 @@
+"""The part of a run that follows the printed log, whether the load only submits values or has clients.
+
+It starts the roles in order, hands the printed steps to the scheduler, and at the end waits for the learners.
+"""
+
+from typing import Protocol, cast
+
+import msgspec
+
+from harness.backends.contract import BlackBoxBackend
+from harness.checkers.case import Case
+from harness.consensus.checkers import acknowledged
+from harness.consensus.checkers.crashed_agents import ALIVE_NOTE
+from harness.consensus.checkers.liveness import TOO_COSTLY_NOTE, Liveness, probing_ns
+from harness.consensus.checkers.printed_record import REDIRECTED_NOTE
+from harness.consensus.checkers.quiet_periods import TCP_NOTE
+from harness.consensus.fault_model import admits_storms, fault_model
+from harness.consensus.missing_declarations import missing_declarations
+from harness.consensus.system import CATCH_UP, NOTE, PROGRESS, Declaration, load_hook
+from harness.consensus.trial import pace
+from harness.errors import UserError
+from harness.ipc import procfs
+from harness.plugins.registry import plugin_for, plugin_of
+from harness.record.log_lines import Logs
+from harness.record.rows import RecordedRun
+from harness.runs.lifecycle import Lifecycle, validate_system
+from harness.runs.run import Run
+from harness.systems.loading.from_plan import system_of, system_used
+from harness.systems.loading.hooks import client_nodes, client_roles
+from harness.systems.printed_log import LOG_MEMBERS
+from nemesis.faults.children import children_of
+from nemesis.plan import MILLISECOND, SECOND, Plan
+from nemesis.recovery.deadline import Deadline
+from nemesis.scheduling.chained_scheduler import GRID_NS
+from nemesis.scheduling.episodes.ballots import Declared
+from nemesis.triggers import event_of
+from nemesis.triggers.printed_steps import ACCEPTED, LEARNED, PROMISED, pattern_for
+
+MAX_BUSY_NS = 3 * SECOND
+"""How long the start of a role may keep its processes busy. One that polls never falls idle."""
+PAUSE_NS = 250 * MILLISECOND
+FIRST_POLL_NS = 500 * MILLISECOND
+MAX_RECOVERIES = 5
+"""While a backlog shrinks, the run goes on for at most this multiple of the recovery time."""
+
+
+class CountsCalls(Protocol):
+    def calls_so_far(self) -> int: ...
+
+
+def validate_steps(plan: Plan) -> None:
+    """Raises UserError if the plan waits for steps that its system does not print."""
+    system = system_of(plan)
+    if plugin_of(system) is not plugin_for(plan):
+        raise UserError("this plan was made for a system file with other declarations; pass it with --plan")
+    validate_system(plan)
+    for index, fault in enumerate(plan.faults):
+        for event in map(event_of, (fault.trigger, fault.until)):
+            if (pattern := pattern_for(event)) and not getattr(system, pattern):
+                raise UserError(f"faults[{index}]: {event} needs the pattern `{pattern}` in the system file")
+
+
+class LogWatch:
+    def __init__(self, run: Run, lifecycle: Lifecycle) -> None:
+        self._run = run
+        self._lifecycle = lifecycle
+        self._backend = cast(BlackBoxBackend, run.backend)
+        self._system = self._backend.system
+        self._cluster = self._backend.cluster
+        self.model = fault_model(self._system, self._cluster)
+        crash_stop = (node.number for node in self._cluster.nodes if node.name not in self.model.restarting)
+        run.scheduler.nodes.crash_stop.update(crash_stop)
+        self._gone: set[int] = set()
+        """The nodes that are down for good."""
+        self.probing_ns = probing_ns(run.plan, len(client_nodes(self._system, self._cluster)))
+        self._polled_grid = 0
+        self._calls_before_load = 0
+        self._logs: Logs | None = None
+        self.has_debts = False
+        """Whether a learner still lacked something when the wait for it ended."""
+
+    # -- the start
+
+    def follow_steps(self) -> None:
+        """Call this when the backend has started, and before the nodes do."""
+        if any(fault.episode for fault in self._run.plan.faults):
+            self._run.scheduler.follow_steps(self._declared_steps())
+
+    def start_roles(self) -> None:
+        *earlier, last = self._stages()
+        for stage in earlier:
+            self._lifecycle.start_nodes(stage)
+            self.let_start()
+        self._lifecycle.start_nodes(last)
+
+    def before_load(self) -> None:
+        if poll_ns := self._run.is_deterministic and self._run.plan.virtual.poll_ns:
+            self._polled_grid = self._backend.record_ns() // poll_ns
+        self._calls_before_load = self._calls()
+
+    def _declared_steps(self) -> Declared:
+        system = self._system
+        patterns = {kind: pattern for kind in (LEARNED, PROMISED, ACCEPTED) if (pattern := getattr(system, kind))}
+        roles = tuple(system.learner_roles)
+        return Declared(self.model, patterns, system.acceptors, system.vote_quorum, roles, system.single_decree)
+
+    def _calls(self) -> int:
+        """The system calls so far, if the plan limits them."""
+        is_limited = self._run.is_deterministic and self._run.plan.virtual.max_calls
+        return cast(CountsCalls, self._backend).calls_so_far() if is_limited else 0
+
+    def note_declaration(self) -> None:
+        run, system = self._run, self._system
+        copied = {name: getattr(system, name) for name in Declaration.__struct_fields__ if name in LOG_MEMBERS}
+        declaration = Declaration(
+            roles={node.name: node.role for node in self._cluster.nodes},
+            has_load=bool(load_hook(system)),
+            takers=tuple(node.name for node in client_nodes(system, self._cluster)),
+            needed=self.model.needed,
+            is_real_time=not run.is_deterministic,
+            fault_model=self.model.in_words(),
+            kinds=self.model.applicable_kinds,
+            has_clients=system_used(run.plan).has_clients,
+            gets_storms=admits_storms(run.plan),
+            unchecked=missing_declarations(run.plan),
+            **copied,
+        )
+        run.note(NOTE, (), msgspec.to_builtins(declaration))
+
+    def _stages(self) -> list[list[int]]:
+        """The roles that take values start last. If they are unknown, all start together, so that none is late."""
+        takers = client_roles(self._system)
+        nodes = self._cluster.nodes
+        if not takers or not self._system.start_delay_s:
+            return [[node.number for node in nodes]]
+        stages = [(role,) for role in self.model.roles if role not in takers]
+        return [[node.number for node in nodes if node.role in roles] for roles in (*stages, takers)]
+
+    def let_start(self) -> None:
+        """In real time, also wait a while for the programs to fall idle."""
+        self._run.sleep(int(self._system.start_delay_s * SECOND))
+        for _ in range(MAX_BUSY_NS // PAUSE_NS):
+            if not any(procfs.is_busy(pid) for name in self._run.names for pid in self._backend.processes(name)):
+                break
+            self._run.sleep(PAUSE_NS)
+        if self._lifecycle.set_up.ended:
+            self._lifecycle.set_up.must_be_ready()
+
+    # -- the faults
+
+    def should_end_early(self) -> bool:
+        """Whether the episodes are over, all programs have ended, or the load has cost enough.
+
+        It looks at the last two only on the grid, whose times are the same in every replay.
+        """
+        virtual = self._run.plan.virtual
+        if self._run.scheduler.is_finished() and not virtual.outlasts_episodes:
+            return True
+        grid = self._backend.record_ns() // (virtual.poll_ns or GRID_NS)
+        if grid == self._polled_grid:
+            return False
+        self._polled_grid = grid
+        self.avoid_dead_nodes()
+        return len(self._gone) == len(self._run.names) or self._calls() - self._calls_before_load > virtual.max_calls
+
+    def avoid_dead_nodes(self) -> None:
+        for number in sorted(self._run.scheduler.nodes.gone() - self._gone):
+            self._gone.add(number)
+            self._backend.send_to_clients(f"avoid {number}")
+
+    # -- the end
+
+    @property
+    def is_worth_settling(self) -> bool:
+        """A run of the trial that has waited in vain has shown all that it can, and its backlog would be costly."""
+        run = self._run
+        has_waited_in_vain = run.plan.strategy == pace.SCENARIO and not run.scheduler.is_finished()
+        return run.on_track and not (has_waited_in_vain and run.scheduler.stages is not None)
+
+    def await_learners(self, first_pause_ns: int = FIRST_POLL_NS) -> None:
+        """Wait until the agents have made up for everything, or have had the time to."""
+        run = self._run
+        if any(map(self._backend.listening, run.names)):
+            run.note(TCP_NOTE, (), {})
+        deadline = Deadline(self._backend, run.plan.settle_ns)
+        waited_ns = 0
+        affordable_ns = int(self._system.recovery_s * SECOND) + self.probing_ns
+        calls_before = self._calls()
+        while waited_ns < MAX_RECOVERIES * run.plan.settle_ns + run.plan.duration_ns + self.probing_ns:
+            pause_ns = min(max(first_pause_ns, waited_ns), run.plan.settle_ns // 4)
+            run.sleep(pause_ns)
+            waited_ns += pause_ns
+            if self._has_settled(waited_ns, deadline):
+                break
+            if waited_ns <= affordable_ns:
+                calls_before = self._calls()
+            elif self._calls() - calls_before > run.plan.virtual.max_calls:
+                run.note(TOO_COSTLY_NOTE, (), {"waited_ns": waited_ns})
+                break
+        if starvation := deadline.starvation():
+            run.note("settled", (), starvation)
+
+    def note_living_nodes(self) -> bool:
+        """Returns whether there are any."""
+        run = self._run
+        up = (view for view in self._backend.agents() if view.up)
+        alive = {view.name: [child.pid for child in children_of(run.scheduler.nodes, view.id)] for view in up}
+        run.note(ALIVE_NOTE, (), dict(alive))
+        return bool(alive)
+
+    def _has_settled(self, waited_ns: int, deadline: Deadline) -> bool:
+        run = self._run
+        self.has_debts = False
+        if not self.note_living_nodes():
+            return True
+        with run.watchdog.paused():
+            case = self.case()
+            liveness = Liveness(case)
+            debts = liveness.debts(PROGRESS) + liveness.debts(CATCH_UP)
+            awaits_writes = bool(acknowledged.unlearned_writes(case)) and not acknowledged.is_overdue(case)
+        self.has_debts = bool(debts)
+        record = liveness.record
+        if record.values.conflicts:
+            return True
+        if not record.values.compared and waited_ns < run.plan.settle_ns + self.probing_ns:
+            return False
+        if debts and not run.is_deterministic and deadline.left_ns() > 0:  # other programs have held up the nodes
+            return False
+        if awaits_writes:
+            return False
+        now_ns = self._backend.now_ns()
+        timed_out_ns = now_ns - run.plan.timing.operation_timeout_ns
+        unanswered_ns = (request.time_ns for request in record.requests if request.learned_ns is None)
+        is_waiting = any(timed_out_ns < sent_ns <= now_ns - waited_ns for sent_ns in unanswered_ns)
+        is_waiting &= not record.declared.has_clients  # their history shows what became of each request
+        return not is_waiting and all(map(liveness.is_overdue, debts))
+
+    def case(self) -> Case:
+        case = Case(RecordedRun(self._run.directory), self._run.plan)
+        self._logs = case.logs = case.read_logs(self._logs)
+        return case
+
+    def note_redirected_output(self) -> None:
+        redirected = {name: self._backend.redirected_output(name) for name in self._run.names if self._run.on_track}
+        if any(redirected.values()):
+            self._run.note(REDIRECTED_NOTE, (), {name: names for name, names in redirected.items() if names})

@@ -1,0 +1,91 @@
+"""The steps of a run for a service that prints its log and has clients: those of any ``System``, and the log's."""
+
+from harness.consensus.fault_model import admits_storms
+from harness.consensus.running.client_moments import ClientMoments
+from harness.consensus.running.log_watch import LogWatch, validate_steps
+from harness.consensus.system import PROGRESS, Consensus
+from harness.errors import UserError
+from harness.record import aimed_reads
+from harness.runs.black_box import BlackBoxProcedure
+from harness.runs.lifecycle import Lifecycle
+from harness.runs.run import Run
+from harness.systems.loading.from_plan import system_of
+from nemesis.backend_interface import Evidence
+from nemesis.plan import MILLISECOND, Plan
+
+FIRST_PAUSE_NS = 100 * MILLISECOND
+"""The clients have been served by then, so the learners have usually caught up."""
+
+
+class ProcedureWithClients(BlackBoxProcedure):
+    def __init__(self, run: Run) -> None:
+        super().__init__(run, Lifecycle(run, is_strict=isinstance(system_of(run.plan), Consensus)))
+        self._log = LogWatch(run, self._lifecycle)
+        self._moments = ClientMoments(run, may_skip=self._system.skips_instances)
+
+    @staticmethod
+    def validate(plan: Plan) -> None:
+        validate_steps(plan)
+        if (plan.storm is not None or plan.final_power_cut) and not admits_storms(plan):
+            raise UserError("storm and final_power_cut crash all nodes, which `restarts` or `max_down` rules out")
+
+    def should_record(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
+        may_leave_agents = kind == "background" and isinstance(self._system, Consensus)
+        return not may_leave_agents and super().should_record(kind, names, evidence)
+
+    def start(self) -> None:
+        self._log.note_declaration()
+        super().start()
+        self._log.before_load()
+        if stages := self._run.scheduler.stages:
+            stages.on_step = self._moments.follow_step
+            self._run.fault_listeners.append(self._moments.follow_fault)
+
+    def _quorums(self) -> list[tuple[list[str], int]]:
+        return self._log.model.serving_quorums() if isinstance(self._system, Consensus) else super()._quorums()
+
+    def _launch(self) -> None:
+        self._lifecycle.start_backend()
+        self._log.follow_steps()
+        if self._start_order and not self._system.start_delay_s:
+            self._start_order.start_the_rest()
+        else:
+            self._log.start_roles()
+
+    def _start_clients(self) -> None:
+        if self._system.start_delay_s:
+            self._log.let_start()
+        super()._start_clients()
+
+    def should_end_early(self) -> bool:
+        if self._run.scheduler.stages is None and self._run.plan.pace is None:
+            return super().should_end_early()
+        return self._log.should_end_early()
+
+    def verify(self) -> bool:
+        self._log.avoid_dead_nodes()
+        if not self._log.is_worth_settling:
+            return False
+        return PROGRESS in self._system.waived or super().verify()
+
+    def before_load_stops(self) -> None:
+        """The final power cut would help a learner that is stuck, so it comes only after they have all caught up."""
+        if self._log.is_worth_settling and not self._run.scheduler.verification.failed:
+            self._log.await_learners(FIRST_PAUSE_NS)
+        else:
+            self._log.note_living_nodes()
+        if not self._log.has_debts and self._log.is_worth_settling:
+            super().before_load_stops()
+
+    def read_back(self) -> None:
+        if self._log.is_worth_settling:
+            super().read_back()
+
+    def _has_final_cut(self) -> bool:
+        return not self._log.has_debts and super()._has_final_cut()
+
+    def stop(self) -> None:
+        if sent := self._lifecycle.client_report().get(aimed_reads.NOTE):
+            self._run.note(aimed_reads.NOTE, (), sent)
+        self._log.note_redirected_output()
+        super().stop()

@@ -1,0 +1,149 @@
+"""One file gets the checks of the log and of the service, in the same runs."""
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+import harness
+from harness.backends.probe.abilities import why_no_virtual_time
+from harness.record.aimed_reads import IN_WORDS, Moment
+
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")]
+
+STORE = r"""
+import json, socket, sys
+from pathlib import Path
+from harness import {base}
+
+def ask(node, *request):
+    with socket.socket(type=socket.SOCK_DGRAM) as sock:
+        sock.settimeout(0.5)
+        sock.sendto(json.dumps(request).encode(), (node.address, 7000))
+        return json.loads(sock.recv(65000))
+
+class Writer:
+    def __init__(self, node, first):
+        self.node, self.first = node, first
+
+    def write(self, key, value):
+        ask(self.first, "write", key, value)
+
+class Client(Writer):
+    def read(self, key):
+        return ask(self.first, "read", key)
+
+class LocalReader(Writer):
+    def read(self, key):
+        return ask(self.node, "read", key)
+
+class Store({base}):
+    nodes = 2
+    recovery_s = 2
+    restarts = ()
+    learned = r"learned (?P<instance>\d+) (?P<value>.*)"
+
+    def command(self, node, cluster):
+        addresses = [one.address for one in (node, *cluster.nodes)]
+        return [sys.executable, "-S", Path(__file__).with_name("listed_store.py"), "{mistake}", *addresses]
+
+    {lines}
+"""
+DIGEST = "def digest(self, node, cluster): return ask(node, 'digest')"
+SUBMIT = "def submit(self, value, node, cluster): ask(cluster.nodes[0], 'write', value, value)"
+
+
+@pytest.fixture(autouse=True)
+def directory(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    shutil.copy(Path(__file__).with_name("listed_store.py"), tmp_path)
+
+
+def connect(client):
+    return f"def connect(self, node, cluster): return {client}(node, cluster.nodes[0])"
+
+
+def run_store(mistake, *lines, base="Consensus"):
+    Path("store.py").write_text(STORE.format(base=base, mistake=mistake, lines="\n    ".join(lines)))
+    Path("plan.json").write_text('{"duration": "1s", "faults": [], "workload": {"clients": 2, "rate": 20}}')
+    return harness.run("store.py", plan="plan.json", backend="virtual")
+
+
+def rules_of(result):
+    return {violation.rule for violation in result.results.violations}
+
+
+def made_checks(result):
+    return {check.name for check in result.results.checks if not check.not_tested}
+
+
+@pytest.mark.parametrize("base", ["Consensus", "System"])
+def test_correct_store_passes_the_checks_of_the_log_and_of_the_clients(base):
+    result = run_store("none", connect("Client"), DIGEST, base=base)
+    assert result.verdict == "PASS"
+    expected = {"agreement", "validity", "acknowledged", "catch-up", "invariants", "linearizability", "recovery"}
+    assert made_checks(result) >= expected
+    assert result.results.scope.unchecked == (
+        "`restarts = True` for disk errors and torn writes",
+        "`actions` for changes of members",
+    )
+
+
+@pytest.mark.parametrize(
+    ("mistake", "lines", "rule"),
+    [
+        pytest.param("drops a write", [connect("Writer")], "acknowledged/not-learned", id="lost write without reads"),
+        pytest.param("drops a write", [connect("Client")], "acknowledged/not-learned", id="lost write with reads"),
+        pytest.param("invents a value", [connect("Writer")], "validity/not-submitted", id="invention without reads"),
+        pytest.param("invents a value", [connect("Client")], "validity/not-submitted", id="invention with reads"),
+        pytest.param("stops polling", [connect("Client")], "catch-up/learner-behind", id="stuck learner"),
+        pytest.param("forgets an entry", [SUBMIT, DIGEST], "agreement/states-differ", id="digests without a client"),
+    ],
+)
+def test_mistake_fails(mistake, lines, rule):
+    assert rule in rules_of(run_store(mistake, *lines))
+
+
+def test_stale_reads_fail_unless_they_are_declared():
+    assert run_store("none", connect("LocalReader")).verdict == "FAIL"
+    assert run_store("none", connect("LocalReader"), "consistency = 'eventual'").verdict == "PASS"
+
+
+def test_write_in_an_unprinted_instance_is_not_lost():
+    result = run_store("prints with a gap", connect("Client"), "waived = ('gaps',)")
+    assert result.verdict == "PASS"
+
+
+def test_log_without_the_values_leaves_only_those_checks_out():
+    result = run_store("prints hashes", connect("Client"), "def environment(self, *_): return {'PYTHONHASHSEED': '1'}")
+    assert result.verdict == "PASS"
+    assert {"agreement", "linearizability"} <= made_checks(result)
+    assert made_checks(result).isdisjoint({"validity", "acknowledged"})
+
+
+def test_acknowledged_writes_can_be_waived():
+    assert run_store("drops a write", connect("Writer"), "waived = ('acknowledged',)").verdict == "PASS"
+
+
+RAFT = r"""
+from harness.systems.bundled.raft_kv import RaftKv
+
+class Raft(RaftKv):
+    learned = r"applied (?P<instance>\d+): (?P<value>.*)"
+    promised = r"promised (?P<ballot>\d+)"
+    accepted = r"accepted (?P<instance>\d+) in (?P<ballot>\d+): (?P<value>.*)"
+    no_op = r"\d+ null"
+    skips_instances = True
+
+    def command(self, node, cluster):
+        return [*super().command(node, cluster), "--print-votes"]
+"""
+
+
+@pytest.mark.sampled
+def test_campaign_of_a_correct_raft_uses_both_searches_and_aims_its_reads():
+    Path("raft.py").write_text(RAFT)
+    result = harness.simulate("raft.py:Raft", runs=3, jobs=1, duration="4s")
+    assert result.verdict == "PASS"
+    assert result.strategies.keys() == {"noise", "storm"}
+    assert {IN_WORDS[Moment.ABSENT], IN_WORDS[Moment.ELECTED]} <= result.scope.service.keys()
