@@ -7,12 +7,13 @@ Without clients, no other check would judge a disk error, and only the user's ow
 """
 
 from harness.checkers.case import Case
+from harness.consensus.checkers.printed_record import record_of
 from nemesis.faults import KINDS
 
 
 def first_change_of_model_ns(case: Case) -> int | None:
     """On the record's clock. None if there was none."""
-    has_clients = case.plan.system is not None and case.plan.system.has_clients
+    has_clients = record_of(case).declared.has_clients
     begun = (row for row in case.faults if row.edge == "begin" and row.is_planned)
     return next((row.time_ns for row in begun if row.kind == "action" or (has_clients and _harms_disk(row.kind))), None)
 

@@ -93,7 +93,7 @@ class LogWatch:
             self.let_start()
         self._lifecycle.start_nodes(last)
 
-    def before_load(self) -> None:
+    def begin_watching(self) -> None:
         if poll_ns := self._run.is_deterministic and self._run.plan.virtual.poll_ns:
             self._polled_grid = self._backend.record_ns() // poll_ns
         self._calls_before_load = self._calls()

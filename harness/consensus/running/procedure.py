@@ -89,7 +89,7 @@ class ConsensusProcedure:
             self._warm_up()
         if run.is_deterministic and run.plan.virtual.poll_ns:
             self._backend.send_to_clients("quiet")
-        log.before_load()
+        log.begin_watching()
 
     def _prepare_load(self) -> None:
         def state() -> str:

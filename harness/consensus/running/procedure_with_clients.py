@@ -36,7 +36,7 @@ class ProcedureWithClients(BlackBoxProcedure):
     def start(self) -> None:
         self._log.note_declaration()
         super().start()
-        self._log.before_load()
+        self._log.begin_watching()
         if stages := self._run.scheduler.stages:
             stages.on_step = self._moments.follow_step
             self._run.fault_listeners.append(self._moments.follow_fault)

@@ -1,4 +1,4 @@
-"""A ``System`` and a ``Consensus`` start and stop alike. Whatever only a ``System`` has is listed here, with the reason."""
+"""Runs with and without clients start and stop alike. Whatever only the former have is listed here, with the reason."""
 
 import ast
 import inspect
@@ -12,21 +12,19 @@ from harness.runs import black_box
 
 BELONG_TO_LIFECYCLE = {"stop_agents", "sync_disks", "before_load", "disks", "unavailable_kinds", "check_targets"}
 NOTES_OF_SYSTEM_ONLY = {
-    "not_formed.NOTE": "a Consensus cannot have while_forming",
+    "not_formed.NOTE": "the checks of the log judge a cluster that does not form",
     "'workload'": "the note `consensus` takes its place",
-    "'nobody_served'": "a Consensus gets no answers, and `progress` reads its logs instead",
-    "VERIFY": "it needs clients",
+    "'nobody_served'": "submitted values get no answers, and `progress` reads its logs instead",
     "'consumers'": "it needs clients",
     "'slow_consumers'": "it needs clients",
     "'last_reads'": "it needs clients",
 }
 CHECKS_OF_SYSTEM_ONLY = {
-    "dependencies": "a Consensus cannot have `trusted`",
+    "dependencies": "`trusted` excludes `learned`",
     "set_up": "the trial finds a broken load, and `evidence` reports data that a power cut cannot reach",
     "lost_writes": "it needs reads",
     "consistency": "it needs reads",
     "eventually": "it needs reads",
-    "failovers": "a Consensus cannot have `leader`",
 }
 
 
