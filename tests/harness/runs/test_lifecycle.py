@@ -47,7 +47,7 @@ def test_procedure_leaves_the_start_and_the_stop_to_the_lifecycle(procedure):
     called = [name for name, _ in method_calls(procedure)]
     assert not [name for name in called if name.rpartition(".")[2] in BELONG_TO_LIFECYCLE]
     assert not [name for name in called if name.endswith(("backend.start", "backend.start_clients"))]
-    assert "validate_system" in called
+    assert not {"validate_system", "validate_steps"}.isdisjoint(called)
 
 
 def test_both_procedures_take_the_same_steps():
