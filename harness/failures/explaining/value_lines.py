@@ -76,7 +76,7 @@ class _Between:
         self._scene = scene
         self._node = node
         self._value = value
-        self._first_ns = first_ns
+        self._period = f"Between {instant(first_ns)} and {instant(last_ns)}"
         by_file: dict[str, list[FileCall]] = defaultdict(list)
         for call in scene.files(node).calls(first_ns, last_ns):
             if call.operation == "rename":
@@ -111,15 +111,14 @@ class _Between:
 
     def sentence(self, *, is_repeated: bool) -> str:
         node = self._node
-        opening = "In between" if is_repeated else f"After its first line at {instant(self._first_ns)}"
         deeds = []
         if self._renames:
             deeds.append(f"replaced {joined([f'`{path}`' for path in self._renames])}")
         if self._start:
             deeds.append(f"started again at {instant(self._start.time_ns)}")
         if not deeds:
-            return f"{opening}, {node} did not restart, and replaced no file." if is_repeated else ""
-        text = f"{opening}, {node} {', and '.join(deeds)}."
+            return f"{self._period}, {node} did not restart, and replaced no file." if is_repeated else ""
+        text = f"{self._period}, {node} {', and '.join(deeds)}."
         if self._recovered:
             text += f" It then read {self._value} from {joined([f'`{path}`' for path in self._recovered])}."
         return text

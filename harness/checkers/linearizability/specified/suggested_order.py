@@ -13,6 +13,7 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from graphlib import CycleError, TopologicalSorter
 from itertools import pairwise
+from typing import NamedTuple
 
 from harness.checkers.linearizability.history import NEVER
 from harness.checkers.linearizability.specified.invocations import Invocation
@@ -25,6 +26,7 @@ def suggested_orders(invocations: Sequence[Invocation], queries: Collection[str]
     """Orders of the answered changes and of the unanswered ones that a result shows.
 
     The first is for results that begin with the oldest value, and the second for those that begin with the newest.
+    A third is for a list that some change replaces.
     """
     changes = [one for one in invocations if one.operation.name not in queries]
     evidence = _Evidence(changes)
@@ -39,30 +41,44 @@ def suggested_orders(invocations: Sequence[Invocation], queries: Collection[str]
             with suppress(CycleError):
                 yield _by_due_time(changes, evidence.shown_at, [*directed, *offsets])
                 break
+    if overwrites := list(_overwrites(changes, evidence)):
+        with suppress(CycleError):
+            yield _by_due_time(changes, evidence.shown_at, [*evidence.edges, *overwrites])
+
+
+class _Listing(NamedTuple):
+    """The first and the last change that a query has listed."""
+
+    query: Invocation
+    first: Invocation
+    last: Invocation
 
 
 class _Evidence:
     """What the results say about the changes. Add the calls in the order of their answers."""
 
     def __init__(self, changes: Sequence[Invocation]) -> None:
-        self._listings = Listings(changes)
+        self._finder = Listings(changes)
         self.shown_at: dict[Invocation, int] = {}
         """When a result first showed each change."""
         self.edges: dict[Edge, None] = {}
         """The pairs of neighbours."""
         self.first_edges: list[Edge] = []
         """Those with a change that no earlier result had shown. They remain if later results contradict them."""
+        self.listings: list[_Listing] = []
         self._last_taken: dict[str, Invocation] = {}
 
     def add(self, call: Invocation, *, is_query: bool) -> None:
         sends_value = bool(unique_arguments(call))
         is_count = type(call.result) is int and (is_query or sends_value)
-        if is_count or not self._listings.origins:
+        if is_count or not self._finder.origins:
             return
         with suppress(Unordered):
-            for listed in self._listings.sequences(call.result):
+            for listed in self._finder.sequences(call.result):
                 is_take = not is_query and not sends_value
                 self._add_sequence(self._after_last_take(call, listed) if is_take else listed, call.ret)
+                if is_query:
+                    self.listings.append(_Listing(call, listed[0], listed[-1]))
 
     def _after_last_take(self, take: Invocation, listed: list[Invocation]) -> list[Invocation]:
         new = [one for one in listed if one not in self.shown_at]
@@ -78,6 +94,30 @@ class _Evidence:
                     self.first_edges.append(edge)
         for change in listed:
             self.shown_at.setdefault(change, time)
+
+
+def _overwrites(changes: Sequence[Invocation], evidence: _Evidence) -> Iterator[Edge]:
+    """A new first value has replaced the list. The changes that no query saw lie between the old list and that value."""
+    listings = sorted(evidence.listings, key=lambda one: one.query.call)
+    ends: dict[Invocation, Invocation] = {}
+    """The first change of each list -> the last one that was seen in it."""
+    has_successor = {before for before, _ in evidence.edges}
+    for listing in listings:
+        if listing.last not in has_successor:
+            ends[listing.first] = listing.last
+    firsts = sorted(ends, key=lambda one: min(one.ret, evidence.shown_at[one]))
+    previous_ends = {first: ends[previous] for previous, first in pairwise(firsts)}
+    yield from ((end, first) for first, end in previous_ends.items())
+    for change in changes:
+        later = bisect_left(listings, change.ret, key=lambda one: one.query.call)
+        if change in evidence.shown_at or later == len(listings):
+            continue
+        first = listings[later].first
+        while first in previous_ends and previous_ends[first].call > change.ret:
+            first = firsts[firsts.index(first) - 1]
+        yield change, first
+        if first in previous_ends:
+            yield previous_ends[first], change
 
 
 def _by_offset(changes: Sequence[Invocation]) -> list[Edge]:

@@ -120,6 +120,22 @@ def test_takes_give_the_order_of_a_burst_of_puts(little_effort):
     assert check(Queue, history_of(*puts, *takes)).legal is True
 
 
+def test_appends_that_a_reset_has_hidden_go_before_it(little_effort):
+    class Resettable(specification(list)):
+        @operation(text=unique())
+        def reset(self, text):
+            self.values = [text]
+
+    rng = random.Random(5)
+    instance = Resettable()
+    calls = []
+    for at, name in enumerate(["note"] * 15 + ["show"] + ["note"] * 15 + ["reset"] + ["note"] * 15 + ["show"]):
+        arguments = {} if name == "show" else {"text": f"v{at}"}
+        result = plain(getattr(instance, name)(**arguments))
+        calls.append((at - rng.randrange(12), at + rng.randrange(12), name, arguments, result))
+    assert check(Resettable, history_of(*calls)).legal is True
+
+
 def refuted(class_, history):
     description = describe(class_)
     (calls,) = by_object(description, history.ops).values()
