@@ -81,7 +81,8 @@ def who_answered(subject: Subject) -> str:
         return f"The client of {op.node} made that {name}; which node answered it is not known."
     if reply.asked != op.node:
         return f"{op.node} answered that {name}, although the client was made for {reply.asked}."
-    return f"{op.node} answered that {name}." if is_call(op.f) else ""
+    is_named_in_headline = subject.answer is not None and not is_call(op.f)
+    return "" if is_named_in_headline else f"{op.node} answered that {name}."
 
 
 def reply_clues(scene: Scene) -> list[Clue]:

@@ -155,7 +155,8 @@ class Subject:
     def blamed_values(self) -> dict[str, Op]:
         """The unique values that those calls have brought, or that a violation without events names."""
         if not self.proof:
-            return {value: self.writes[value] for value in self.violation.values[:MAX_VALUES] if value in self.writes}
+            sent = {str(op.value): op for op in reversed(self.run.history) if op.f == "write"} | self.writes
+            return {value: sent[value] for value in self.violation.values[:MAX_VALUES] if value in sent}
         own = [(value, op) for op in self.blamed for value in _written_values(op) if self.writes[value] is op]
         return dict(own[:MAX_VALUES])
 
@@ -185,7 +186,7 @@ class Subject:
             return {word: writes[word] for word in sorted(known, key=lambda word: writes[word].start_ns)[-1:]}
         if self.is_outage:
             return {}
-        if self.mistake:
+        if self.mistake or self.blamed_values:
             return {} if self.mistake in _LOSES_NOTHING else dict(list(self.blamed_values.items())[:1])
         chosen = list(dict.fromkeys(word for word in self._named_values() if word in writes))[:MAX_VALUES]
         return {value: writes[value] for value in sorted(chosen, key=lambda value: -writes[value].start_ns)}
@@ -208,7 +209,6 @@ class Subject:
 
     def _named_values(self) -> Iterator[str]:
         """The words that the violation is about, the most important first."""
-        yield from self.blamed_values
         for difference in self.differences[:1]:
             yield difference.first_missing
             yield str(difference.older_result)
