@@ -26,7 +26,7 @@ def announced(changelog: str, version: str) -> set[str]:
     """The words in backticks in the upgrade steps of the sections that are newer than this version."""
     newer, heading, _ = changelog.partition(f"\n## {version}\n")
     assert heading
-    steps = re.findall(r"^### Upgrade steps\n(.*?)(?=^#|\Z)", newer, re.DOTALL | re.MULTILINE)
+    steps = re.findall(r"^### Upgrade steps\n(.*?)(?=^#{2,3} |\Z)", newer, re.DOTALL | re.MULTILINE)
     return set(re.findall(r"`([^`\n]+)`", "".join(steps)))
 
 
