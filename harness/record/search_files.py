@@ -11,6 +11,7 @@ import msgspec
 from harness.files import write_atomically
 from harness.record.campaign_database import read_document
 from harness.stored.search_memory import with_run_numbers, with_tallies
+from harness.stored.strategy_names import with_todays_strategy
 from nemesis.strategies.explored import Explored
 from nemesis.strategies.storm.memory import Memory
 
@@ -85,7 +86,9 @@ def read_sites(directory: Path) -> Memory | None:
 
 def read_search(directory: Path) -> Search | None:
     search = _read(directory / SEARCH, Search)
-    if search is None or not search.progress:
-        return search
-    search.progress = thinned(with_run_numbers(search.progress))
+    if search is None:
+        return None
+    search.options = with_todays_strategy(search.options)
+    if search.progress:
+        search.progress = thinned(with_run_numbers(search.progress))
     return search
