@@ -34,6 +34,7 @@ SUSPICIOUS_STEP = "vote/suspicious-step"
 STUCK_LEARNER = "unconfirmed/stuck-learner"
 UNCONFIRMED_EXIT = "exit/unconfirmed"
 UNCONFIRMED_IMAGE = "unconfirmed/crash-image"
+UNDECLARED_REMOVAL = "outage/undeclared-removal"
 UNFINISHED_PROOF = "unconfirmed/no-order"
 UNLEARNED_INSTANCE = "state/unlearned-instance"
 WITHHELD = "unconfirmed/violation"
@@ -169,7 +170,14 @@ RULES = {
     ),
     "outage/removed-node": Rule(
         "a node that serves nothing in a verification, or in the final reads",
-        "an operator action may have removed it, and has not been undone",
+        "an action in [`removes_node`](../reference/workloads.md#operator-actions) has run on it, and has not been undone. "
+        "Without that declaration, the action must have an undo, and the node must pass a verification after the undo",
+    ),
+    UNDECLARED_REMOVAL: Rule(
+        "a node that the last verification leaves out",
+        "an action on it has not been undone, and the system does not declare `removes_node`",
+        is_inconclusive=True,
+        is_warning=True,
     ),
     "outage/needs-restart": Rule(
         "a node that stops working without exiting, and that the harness restarts",

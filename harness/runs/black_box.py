@@ -101,6 +101,7 @@ class BlackBoxProcedure:
         self._has_finale = False
         run.scheduler.verification.default_limit_ns += int(self._system.quiet_s * SECOND)
         run.scheduler.verification.removed.undoes = undoing_actions(self._system)
+        run.scheduler.verification.removed.declared = self._system.removes_node
         run.scheduler.restarts_halted_nodes = NEEDS_RESTART in self._system.log_events
 
     @staticmethod

@@ -3,17 +3,29 @@
 A removal counts whatever its outcome, because one that failed or still runs may take effect. It ends with an undo that
 succeeds. A failed removal may even take effect after a prompt undo, which then had nothing to undo. So its undo counts
 only if the system has passed a verification in between.
+
+If the system does not declare its removals, some are assumed. That only postpones a node's verification until the undo:
+a run that ends before it cannot pass (``harness/checkers/blackbox/undeclared_removals.py``).
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from nemesis.faults.clients import DONE, RUNNING, action_key
 from nemesis.faults.steps import Active
 
 REMOVES_NODE = re.compile(r"remove|decommission|leave|evict|expel|drain|retire|forget", re.IGNORECASE)
-"""Matches actions that take a node out of service. Actions with an undo action count too."""
+"""Matches actions that probably take a node out of service. It steers the search and words hints, and excuses nothing."""
+ASSUMED_REMOVED = "assumed_removed"
+"""In the evidence of a verification: the system has not declared the actions for which nodes were left out."""
+
+
+def removing_actions(declared: Collection[str] | None, undoes: Mapping[str, str]) -> list[str]:
+    """Without a declaration: the actions that have an undo, unless they seem to add something."""
+    if declared is not None:
+        return list(declared)
+    return [action for action in undoes.values() if not action.startswith(("add", "create"))]
 
 
 @dataclass
@@ -36,6 +48,8 @@ class RemovedNodes:
     def __init__(self) -> None:
         self.undoes: dict[str, str] = {}
         """Operator action -> the action that it undoes."""
+        self.declared: Collection[str] | None = None
+        """The system's ``removes_node``."""
         self._calls: list[_Call] = []
 
     def note_action(self, active: Active) -> None:
@@ -58,21 +72,14 @@ class RemovedNodes:
 
     def current(self) -> dict[int, str]:
         """Node -> an action that may have removed it."""
+        removing = removing_actions(self.declared, self.undoes)
         removals: list[_Call] = []
         for call in self._calls:
             removals = [removal for removal in removals if not self._has_undone(call, removal)]
-            if self._may_remove_node(call.action):
+            if call.action in removing:
                 removals.append(call)
         return {removal.node: removal.action for removal in removals}
 
     def _has_undone(self, call: _Call, removal: _Call) -> bool:
         is_its_undo = call.node == removal.node and self.undoes.get(call.action) == removal.action
         return is_its_undo and call.outcome == DONE and removal.is_settled_at(call.begun_ns)
-
-    def _may_remove_node(self, action: str) -> bool:
-        """Guess from the action's name, and from whether another action undoes it."""
-        has_undo = action in self.undoes.values()
-        if has_undo and not action.startswith(("add", "create")):
-            return True
-        is_undo = action in self.undoes
-        return not is_undo and REMOVES_NODE.search(action) is not None

@@ -17,7 +17,7 @@ from nemesis.faults.evidence import took_effect
 from nemesis.faults.steps import Active, Nodes
 from nemesis.plan import SECOND
 from nemesis.recovery.deadline import Deadline
-from nemesis.recovery.removed_nodes import RemovedNodes
+from nemesis.recovery.removed_nodes import ASSUMED_REMOVED, RemovedNodes
 from nemesis.tolerance.damaged_nodes import minority_of, was_replaced
 
 PASSED = "passed"
@@ -306,4 +306,6 @@ class Verification:
         if removed := self.removed.current():
             names = {view.id: view.name for view in self._nodes.backend.agents()}
             evidence["removed"] = {names[node]: action for node, action in removed.items()}
+            if self.removed.declared is None:
+                evidence[ASSUMED_REMOVED] = True
         return evidence

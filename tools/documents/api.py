@@ -109,7 +109,7 @@ OVERVIEW = {
     "choose the [workload](workloads.md), or give a [specification](specifications.md)": "workload consistency",
     "give a slow system more time": "start_timeout_s operation_timeout_s recovery_s failover_s",
     "[aim faults](aiming.md)": "leader log_events",
-    "add [operator actions](workloads.md#operator-actions), and vary the configuration": "actions undoes settings",
+    "add [operator actions](workloads.md#operator-actions), and vary the configuration": "actions undoes removes_node settings",
     "say what it does not [tolerate](verdicts.md#recovery)": "excluded_faults read_only_after",
     "say what its [storage](disk.md) promises": "storage_promises corruptions",
     "[check logs and state](checkers.md)": "agreement never_decreases digest checkers",

@@ -33,6 +33,7 @@ from harness.checkers.blackbox import (
     not_formed,
     quiet_stalls,
     stalled_majority,
+    undeclared_removals,
     unfinished_verifications,
     unwritable_keys,
 )
@@ -111,7 +112,7 @@ def check(case: Case) -> CheckResult:
     if cause:
         doubts.append(cause)
     else:
-        violations += outages
+        violations += (undeclared_removals.with_hint(case, outage) for outage in outages)
     excused += [*excused_outages.excuses(case), *doubts]
     if not outages and not doubts:
         excused += lasting_outages(case)

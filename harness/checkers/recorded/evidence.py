@@ -17,7 +17,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
-from harness.checkers.blackbox import data_elsewhere
+from harness.checkers.blackbox import data_elsewhere, undeclared_removals
 from harness.checkers.blackbox.facts import trusted
 from harness.checkers.case import Case
 from harness.checkers.recorded.fault_results import Facts, facts_of
@@ -134,7 +134,7 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
     if case.calls:
         summary += f"; {operations} succeeded during faults (summed per fault)"
     coverage = Coverage(stats["landed"], len(faults), "faults")
-    excused = in_one_run([*_excuses(faults), *data_elsewhere.excuses(case, faults)])
+    excused = in_one_run([*_excuses(faults), *data_elsewhere.excuses(case, faults), *undeclared_removals.excuses(case)])
     if doubt := voiding(excused):
         return CheckResult(NAME, Verdict.INCONCLUSIVE, doubt.example, (), stats, ABOUT, excused=excused)
     return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT, coverage=coverage, excused=excused)

@@ -45,6 +45,7 @@ class ConsensusProcedure:
         self._log = LogWatch(run, self._lifecycle)
         self._next_totals_s = 0.0
         run.scheduler.verification.removed.undoes = undoing_actions(self._system)
+        run.scheduler.verification.removed.declared = self._system.removes_node
 
     @staticmethod
     def validate(plan: Plan) -> None:

@@ -74,7 +74,8 @@ def can_pack(plan: Plan, backend: str) -> bool:
     system = system_of(plan)
     kinds = {fault.kind for fault in plan.faults}
     actions = {str(fault.params.get("name")) for fault in plan.faults if fault.kind == "action"}
-    removes_nodes = any(REMOVES_NODE.search(name) or name in system.undoes.values() for name in actions)
+    lasting = {*system.undoes.values(), *(system.removes_node or ())}
+    removes_nodes = any(REMOVES_NODE.search(name) or name in lasting for name in actions)
     return not removes_nodes and kinds.isdisjoint({*LASTING_KINDS, *system.read_only_after})
 
 

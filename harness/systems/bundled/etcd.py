@@ -74,6 +74,7 @@ class Etcd(System):
     workload_settings: ClassVar[dict[str, range] | None] = {"ttl_ms": range(1000, LONGEST_TTL_MS + 1, 1000)}
     """etcd counts a lease in whole seconds."""
     undoes: ClassVar[dict[str, str]] = {"remove_learner": "add_learner"}
+    removes_node = ()
     exclude_code = r"/(proxy|client|clientv3|v2\w+)/(?!pkg/)"
 
     @property

@@ -63,6 +63,7 @@ class PaxosServer(System):
     bug_line = "ResultsDiffer|ProtocolViolation|HistoryDiffers|DirectoryRefused"
     checkers = (snapshots_keep_the_state,)
     actions = ("backup", "remove_member", "add_member")
+    removes_node = ("remove_member",)
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         command = [sys.executable, "-m", "paxos_impl", f"--address={node.address}:{PORT}"]

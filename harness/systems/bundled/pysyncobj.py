@@ -163,6 +163,7 @@ else:
         missing = "pip install pysyncobj"
         packages = ("pysyncobj",)
         actions = ("snapshot", "remove_member", "add_member")
+        removes_node = ("remove_member",)
         settings: ClassVar[dict[str, tuple[str, ...]]] = {
             "snapshot_entries": Between(10, 5000),
             "snapshot_chunk_bytes": Between(256, 65_536),

@@ -166,6 +166,10 @@ def _invalid_lists(system: System) -> Iterator[str]:
         unknown = [name for pair in system.undoes.items() for name in pair if not hasattr(system, str(name))]
         if unknown:
             yield f"undoes names {unknown[0]!r}, which is not a method of the system"
+    if isinstance(system.removes_node, list | tuple):
+        for name in system.removes_node:
+            if not callable(getattr(system, str(name), None)):
+                yield f"removes_node names {name!r}, which is not a method of the system"
     if not isinstance(system.checkers, list | tuple):
         yield "checkers must be a list, such as [MyChecker]"
         return

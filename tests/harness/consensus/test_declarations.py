@@ -27,7 +27,7 @@ FOR_EVERY_SYSTEM = """
     shared_directories nodes cluster_sizes roles client_roles quorum_sizes max_rate test_first_boot start_timeout_s
     operation_timeout_s recovery_s failover_s excluded_faults child_faults start_date memory_mb disk_mb processor_s
     processors whole_messages busy_waits storage_promises log_events bug_line expected_errors agreement never_decreases
-    never_decreases_until_restart checkers include_code exclude_code actions undoes digest
+    never_decreases_until_restart checkers include_code exclude_code actions undoes removes_node digest
 """.split()  # noqa: SIM905
 
 

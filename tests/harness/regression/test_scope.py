@@ -83,6 +83,7 @@ SHARED = [
     ("final_reads_once", "final_reads_once = True", ""),
     ("processors", "", "processors = (1,)"),
     ("corruptions", "corruptions = ('bit', 'truncated')", ""),
+    ("removes_node", "", "removes_node = ('command',)"),
     ("read_only_after", "", "read_only_after = ('disk_full',)"),
     ("storage_promises", "storage_promises = ('ordered_appends',)", "storage_promises = ('ordered_writes',)"),
     ("settings", "settings = {'log': OneOf('big', 'tiny')}", "settings = {'log': ('big', 'tiny')}"),

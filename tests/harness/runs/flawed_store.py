@@ -35,6 +35,7 @@ class Store(System):
     recovery_s = 3.0
     operation_timeout_s = 1.0
     actions = ("leave", "broken")
+    removes_node = ("leave",)
 
     def command(self, node, cluster):
         server, flaw = Path(__file__).with_name("flawed_server.py"), self.setting("flaw")

@@ -7,6 +7,7 @@ import pytest
 
 from nemesis.backend_interface import AgentView
 from nemesis.plan import SECOND
+from nemesis.recovery.removed_nodes import ASSUMED_REMOVED
 from nemesis.recovery.verification import FAILED, PASSED, SKIPPED, Order, Verification
 from tests.guilty_twins import guilty_twin
 
@@ -112,6 +113,25 @@ def test_removed_node_must_serve_once_its_removal_is_certainly_undone(steps, mus
             assert cluster.verify() == PASSED
         else:
             cluster.act(*step.split(":"))
+    assert (2 in cluster.order.nodes) == must_serve
+
+
+@pytest.mark.parametrize(
+    ("declared", "action", "must_serve", "is_assumed"),
+    [
+        pytest.param(None, "evict_cache", True, False, id="a name excuses nothing"),
+        pytest.param(None, "remove", False, True, id="an undo postpones the verification"),
+        pytest.param((), "remove", True, False, id="declared harmless"),
+        pytest.param(("kick",), "kick", False, False, id="declared removal"),
+    ],
+)
+@guilty_twin("outage/removed-node")
+def test_only_a_declaration_settles_that_an_action_removes_its_node(declared, action, must_serve, is_assumed):
+    cluster = Cluster()
+    cluster.verification.removed.declared = declared
+    cluster.act(action, "done")
+    cluster.verification.start(range(3))
+    assert (ASSUMED_REMOVED in cluster.verification.poll()) == is_assumed
     assert (2 in cluster.order.nodes) == must_serve
 
 

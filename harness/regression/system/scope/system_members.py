@@ -21,6 +21,7 @@ from harness.systems.system import Cluster, System, defines_digest, defines_lead
 from harness.workloads.catalogue import find_workload
 from harness.workloads.specified.loading import is_state_machine
 from nemesis.faults import KINDS, KINDS_ON_CHILD
+from nemesis.recovery.removed_nodes import removing_actions
 from nemesis.targets import majority_size
 from nemesis.tolerance.excluded_faults import ruled_out
 from nemesis.tolerance.storage_promises import ORDERED_APPENDS, ORDERED_WRITES
@@ -58,6 +59,10 @@ def _child_faults(system: System, _: Cluster) -> list[str]:
     if system.child_faults is not None:
         return names_in(system.child_faults)
     return sorted(set(KINDS_ON_CHILD).difference(ruled_out(names_in(system.excluded_faults))))
+
+
+def _removing_actions(system: System, _: Cluster) -> list[str]:
+    return sorted(removing_actions(system.removes_node, hooks.undoing_actions(system)))
 
 
 def _sizes(system: System, _: Cluster) -> list[int]:
@@ -203,6 +208,7 @@ SHARED = (
     aspects.demands("processors", "no run has {} processors any more"),
     aspects.demands("corruptions", "the damage `{}` is no longer done"),
     aspects.excuses("read_only_after", "writes may now fail for good after `{}`"),
+    aspects.excuses("removes_node", "a node need no longer serve after `{}`", _removing_actions),
     aspects.excuses("storage_promises", "the disk now keeps the promise `{}`", _storage_promises),
     Aspect("settings", ["settings"], _varying_settings, _fewer_settings),
     patterns.named_patterns("agreement", patterns.KEY_AND_VALUE),

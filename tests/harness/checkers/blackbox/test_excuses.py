@@ -422,6 +422,30 @@ def only_the_removed_node_may_miss_the_final_reads(run, removed):
     final_reads(run, n2="asked")
 
 
+def act(run, name, node="n2"):
+    run.fault("action", 2, 3, node)
+    run.faults[-1] = replace(run.faults[-1], params={"name": name})
+    run.rows[-1].evidence["outcomes"] = {node: "done"}
+    run.op(2.5, "n1", "read")
+
+
+@edge("outage/undeclared-removal", "recovery/node-lost", False, True)
+def node_that_was_assumed_to_be_removed_must_serve_after_the_undo(run, is_undone):
+    act(run, "suspend")
+    verification(run, 10, removed={"n2": "suspend"}, assumed_removed=True)
+    if is_undone:
+        verification(run, 20.5)
+    final_reads(run, n2="asked")
+
+
+@pytest.mark.parametrize(("action", "has_hint"), [("decommission", True), ("compact", False)])
+def test_outage_after_an_undeclared_removal_names_the_line_to_add(tmp_path, action, has_hint):
+    run = Run(tmp_path)
+    act(run, action)
+    final_reads(run, n2="asked")
+    assert (f'removes_node = ("{action}",)' in run.violation("recovery").sentence) == has_hint
+
+
 @edge("outage/refusing-node", "recovery/node-lost", NODES[1:], NODES)
 def some_node_must_answer_the_final_reads(run, refusing):
     final_reads(run, **dict.fromkeys(refusing, "refuses"))
