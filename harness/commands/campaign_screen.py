@@ -120,7 +120,7 @@ def _tested(result: CampaignResult) -> str:
     parts = []
     if result.slots or result.fault_model:
         parts.append(f"{count(result.slots, 'instance' if result.fault_model else 'slot')} compared")
-    if not result.scope or result.scope.has_clients:  # the others only submit values
+    if not result.fault_model or (result.scope and result.scope.has_clients):  # the others only submit values
         parts.append(count(result.commands, "successful operation"))
     if faults := sum(result.cells.values()):
         parts.append(count(faults, "fault"))
@@ -157,7 +157,7 @@ def _time(result: CampaignResult) -> str:
 
 
 def _largest_gap(result: CampaignResult) -> str:
-    if result.scope and not result.scope.has_storms:
+    if result.fault_model and not (result.scope and result.scope.has_storms):
         untried = fault_names(faults_not_tried(result))
         in_model = [f"no {joined(untried, 'or')} took effect"] if untried else []
         return "; ".join([*_skipped(result), *in_model, "faults beyond that model"])

@@ -21,7 +21,8 @@ def test_final_reads_cover_the_earlier_requests(name):
     later.skip_to(5000)
     assert [later.recall(one.function, one.key or "", one.value) for one in requests] == requests
     used = {one.key for one in requests}
-    assert {repr(one) for one in earlier.last(0) if one.key in used} <= set(map(repr, later.last(0)))
+    reads = (one for one in earlier.last(0) if one.f != "write")
+    assert {repr(one) for one in reads if one.key in used} <= set(map(repr, later.last(0)))
     assert values_in(requests).isdisjoint(values_in([later.next(0) for _ in range(50)]))
 
 

@@ -31,6 +31,7 @@ PLAN = Plan(
     system=named("memcached"),
     duration_ns=3 * SECOND,
     workload=Workload(clients=1, quick_ending=True),
+    final_power_cut=False,  # the toy cannot
     faults=(Fault("kill", at_ns=SECOND, duration_ns=SECOND),),
 )
 Run = Callable[..., Execution]

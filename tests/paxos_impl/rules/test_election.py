@@ -341,7 +341,7 @@ def test_fixed_timeout_has_no_allowance():
 def test_only_phase_1_waits_for_the_disks_and_leases_of_acceptors(state, reads, extra_ns):
     node = in_state(state, "replica", reads=reads)
     node.measure(0, sync_ns=MS)
-    assert node.proposer.election.allowance_left_ns() == WAIT + extra_ns
+    assert node.proposer.election.timing.allowance_left_ns() == WAIT + extra_ns
 
 
 @pytest.mark.parametrize(("sync_ns", "rounds"), [(MS, 0), (10 * TIMEOUT, 1)])

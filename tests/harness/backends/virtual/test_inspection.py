@@ -3,16 +3,15 @@
 import os
 import subprocess
 
-import psutil
-
 from harness.backends.virtual.inspection import describe_frozen
+from harness.ipc import procfs
 
 
 def test_process_that_exits_while_it_is_listed_is_left_out(monkeypatch):
     child = subprocess.Popen(["true"])
-    listed = [psutil.Process(child.pid), psutil.Process()]
+    listed = [child.pid, os.getpid()]
     child.wait()
-    monkeypatch.setattr(psutil.Process, "children", lambda *_, **__: listed)
+    monkeypatch.setattr(procfs, "descendants", lambda _: listed)
 
     _, first, second = describe_frozen(os.getpid(), {"n1": [child.pid], "n2": [os.getpid()]}, 0).split("\n", 2)
 

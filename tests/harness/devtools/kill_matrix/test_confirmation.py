@@ -16,17 +16,17 @@ from harness.devtools.kill_matrix.confirmation import (
     confirm,
     confirm_all,
     killing_plan,
-    not_free,
     plans_for_real_time,
     read_confirmations,
     table,
+    why_not_in_real_time,
 )
-from harness.failures.reproducing.replay import Try, lockstep
+from harness.failures.reproducing.replay import Try
 from harness.failures.reproducing.shrinking.result import ShrinkResult
 from harness.failures.reproducing.shrinking.shrinker import shrink
 from harness.paxos.backends.simulated.simulation import Simulation
 from harness.paxos.mutation.trial import Task, Trial, run_trial
-from harness.paxos.runners import simulated
+from harness.paxos.runners import lockstep, simulated
 from nemesis.plan import SECOND, Plan, decode_plan, encode_plan
 from paxos_impl.mutants.registry import all_mutants, find, hash_of
 
@@ -164,8 +164,8 @@ def test_equivalent_mutants_and_survivors_need_no_confirmation(kill: Trial) -> N
 
 
 def test_simulator_only_bugs_are_not_rerun_in_real_time() -> None:
-    assert not_free("P28") == ""
-    assert [one for one in all_mutants() if not_free(one)]
+    assert why_not_in_real_time("P28") == ""
+    assert [one for one in all_mutants() if why_not_in_real_time(one)]
 
 
 def test_table_shows_the_percentage_of_confirmed_mutant_kills() -> None:
