@@ -33,6 +33,7 @@ STEP_IN_DOUBT = "unchecked/step-in-doubt"
 SUSPICIOUS_STEP = "vote/suspicious-step"
 STUCK_LEARNER = "unconfirmed/stuck-learner"
 UNCONFIRMED_EXIT = "exit/unconfirmed"
+UNCONFIRMED_GAP = "unconfirmed/gap"
 UNCONFIRMED_IMAGE = "unconfirmed/crash-image"
 UNDECLARED_REMOVAL = "outage/undeclared-removal"
 UNFINISHED_PROOF = "unconfirmed/no-order"
@@ -240,6 +241,13 @@ RULES = {
     UNFINISHED_PROOF: Rule(
         "a result that no order explains, of those that the check of a specification has tried",
         "the check reached its limit of steps before it had tried them all. The whole campaign is then inconclusive",
+        is_inconclusive=True,
+        is_warning=True,
+        is_suspicious=True,
+    ),
+    UNCONFIRMED_GAP: Rule(
+        "a [gap](../reference/consensus.md#gaps) that the faults have left among the learned instances",
+        "the program prints neither no-ops nor votes, so the gap may hold a no-op. The whole campaign is then inconclusive",
         is_inconclusive=True,
         is_warning=True,
         is_suspicious=True,

@@ -48,7 +48,7 @@ from harness.consensus.checkers.quiet_periods import (
     earliest_verdict_ns,
 )
 from harness.consensus.system import CATCH_UP, GAPS, PROGRESS, probe_interval_s
-from harness.record.excuses import UNLEARNED_INSTANCE, Excuse
+from harness.record.excuses import UNCONFIRMED_GAP, UNLEARNED_INSTANCE, Excuse
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.text.lists import joined
 from harness.text.times import instant, planned_span
@@ -70,6 +70,8 @@ class Debt(NamedTuple):
     doubt: str = ""
     """Why the lines do not prove the violation, and what to print."""
     can_be_paid: bool = True
+    is_suspicious: bool = False
+    """For a gap: whether the run shows that the program skips no number without a fault."""
 
 
 def probing_ns(plan: Plan, takers: int) -> int:
@@ -332,7 +334,7 @@ class Liveness:
         text += ". If the learners leave out no-ops or repeated values, let them print those"
         violation = self._run.violation(text, first.successor.line, rule=GAP_RULE, anomaly="Gap in the log")
         debt = Debt(replace(violation, details={"instance": str(first.before + 1)}), self._gaps.last_filled_ns)
-        yield debt._replace(doubt=self._doubt_about_gap(first.in_words))
+        yield debt._replace(doubt=self._doubt_about_gap(first.in_words), is_suspicious=self._gaps.has_control)
 
     def _doubt_about_gap(self, gap: str) -> str:
         waiver = f"If the program skips numbers, {self.how_to_waive(GAPS)}"
@@ -474,7 +476,8 @@ def _result(case: Case, liveness: Liveness, name: str, about: str, summary: str,
         advice = ""
     violations = _with_advice(liveness, name, proven or earlier, advice)
     if overdue and not violations:
-        return CheckResult(name, Verdict.INCONCLUSIVE, overdue[0].doubt, about=about)
+        suspicions = tuple(Excuse(UNCONFIRMED_GAP, debt.doubt) for debt in overdue if debt.is_suspicious)
+        return CheckResult(name, Verdict.INCONCLUSIVE, overdue[0].doubt, about=about, excused=suspicions)
     if debts and not violations:
         why = "the agents were still working off a backlog when the run ended; lower max_rate, or raise recovery_s"
         if waited_ns := note(case, TOO_COSTLY_NOTE).get("waited_ns"):

@@ -45,7 +45,7 @@ def outcome(record):
     return record.outcome("catch-up")
 
 
-@guilty_twin("state/unlearned-instance")
+@guilty_twin("state/unlearned-instance", "unconfirmed/gap")
 def test_gap_that_the_faults_have_left_is_blamed(record):
     decide_all(record)
     assert outcome(record) == BLAMED
@@ -89,6 +89,7 @@ def test_gap_is_not_proven_if_neither_no_ops_nor_votes_are_printed(record, decla
     decide_all(record)
     assert outcome(record) is Verdict.INCONCLUSIVE
     assert "declare `no_op`" in record.check("catch-up").summary
+    assert [excuse.rule for excuse in record.check("catch-up").excused] == ["unconfirmed/gap"]
 
 
 def test_program_that_has_left_out_its_first_entry_is_not_blamed(record):
