@@ -21,7 +21,7 @@ from harness.text.times import instant
 from harness.workloads.specified import calls
 from nemesis.faults.evidence import took_effect
 from nemesis.triggers.single_call import CALL
-from nemesis.wording.injected_faults import processes_of, silences_connections, what_happened
+from nemesis.wording.injected_faults import processes_of, silences_connections, special_wording, what_happened
 
 MAX_QUOTED_CHARACTERS = 300
 """The most characters of a log line or an operation that a violation quotes."""
@@ -118,6 +118,8 @@ class InjectedFault(msgspec.Struct, frozen=True):
     """Whether it is a ``withhold`` with ``senders: silence``."""
     key: str | None = None
     """If it hit a request to another service: the key of that request's operation."""
+    wording: str = ""
+    """The template of its sentence, if that depends on its parameters."""
 
     @property
     def label(self) -> str:
@@ -149,7 +151,7 @@ class InjectedFault(msgspec.Struct, frozen=True):
             return f"{links} were partly cut"
         everywhere = self.everywhere and not self.process
         targets = processes_of(self.nodes, self.process)
-        return what_happened(self.kind, targets, action=self.action, everywhere=everywhere, silences=self.silences)
+        return what_happened(self.kind, targets, action=self.action, everywhere=everywhere, wording=self.wording)
 
 
 class Exit(msgspec.Struct, frozen=True):
@@ -232,6 +234,7 @@ class Recording:
                 process=evidence.get("process", ""),
                 silences=self._silences(begin),
                 key=evidence.get(CALL, {}).get("key"),
+                wording=self._wording(begin),
             )
             faults.append(fault)
         return faults
@@ -245,6 +248,12 @@ class Recording:
     def _silences(self, row: FaultEvent) -> bool:
         planned = self._case.plan.faults
         return row.is_planned and row.fault < len(planned) and silences_connections(planned[row.fault])
+
+    def _wording(self, row: FaultEvent) -> str:
+        planned = self._case.plan.faults
+        if row.is_planned and row.fault < len(planned):
+            return special_wording(planned[row.fault], row.evidence.get("peer", ""))
+        return ""
 
     def _sides(self, groups: Sequence[Sequence[str]]) -> tuple[tuple[str, ...], ...]:
         """Turn a partition's recorded groups into disjoint sides.

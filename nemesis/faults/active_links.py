@@ -133,12 +133,19 @@ class Links:
         dropped_by = rules[0].fault  # the last fault that saw the message; it is read only once no copy is left
         for rule in rules:
             if copies:
-                rule.tally.seen += 1
+                if not rule.acts_on_arrival:
+                    rule.tally.seen += 1
                 copies = rule.apply(copies, now_ns)
                 dropped_by = rule.fault
             else:
                 rule.tally.dropped_earlier[dropped_by] = rule.tally.dropped_earlier.get(dropped_by, 0) + 1
         return tuple(copies)
+
+    def count_arrival(self, source: int, target: int) -> None:
+        """A message has reached the end of the link. It may have been sent before the link's faults began."""
+        for rule in self.by_link.get((source, target), ()):
+            if rule.acts_on_arrival:
+                rule.tally.seen += 1
 
     def lateness_ns(self, node: int, now_ns: int) -> int:
         """The delay of a message sent now through one of the node's pipes, which never lose or repeat one."""

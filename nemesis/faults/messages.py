@@ -53,7 +53,7 @@ class Tally:
     def __init__(self) -> None:
         self.links = 0
         self.seen = 0
-        """Messages sent on this fault's links while it was active, and not already dropped by another fault."""
+        """Messages that reached this fault while it was active. No effect is counted more often."""
         self.dropped_earlier: dict[int, int] = {}
         """Index of another fault -> the number of messages that it dropped before they reached this fault."""
         self.affected = 0
@@ -73,6 +73,8 @@ class OnMessages:
     stage: ClassVar[int]
     """Several faults on one link act in the order of their stages."""
     only_delays: ClassVar[bool] = False
+    acts_on_arrival = False
+    """Whether it decides a message's fate at the end of the link. It then counts the messages there."""
     no_effect_reason: ClassVar[str] = "by chance it affected none of the {count} messages on its links"
     """The explanation if messages reached the fault but none was affected."""
 

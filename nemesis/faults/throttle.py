@@ -24,14 +24,16 @@ class Throttle(OnMessages):
 
     def apply(self, copies: list[int], now_ns: int) -> list[int]:
         passed: list[int] = []
+        has_waited = False
         for extra in copies:
             wait_ns = max(0, self.free_ns - now_ns)
             if wait_ns > self.queue_ns:
                 continue
             self.free_ns = now_ns + wait_ns + self.interval_ns
             passed.append(extra + wait_ns)
-            if wait_ns:
-                self.tally.effects[self.effect] += 1
+            has_waited |= wait_ns > 0
+        if has_waited:
+            self.tally.effects[self.effect] += 1
         if not passed:
             self.tally.effects["dropped"] += 1
         if passed != copies:

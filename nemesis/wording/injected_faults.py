@@ -14,6 +14,8 @@ from nemesis.triggers.sites import BEFORE, CODE, FILE, LOG
 
 MOST_PLACES = 3
 _SILENCED = "open connections to {who} went silent"
+_DIRECTIONS = {"both": "of", "out": "from", "in": "to"}
+_LINK_ENDS = {"both": "between {who} and PEER", "out": "from {who} to PEER", "in": "from PEER to {who}"}
 
 
 def noun(kind: str) -> str:
@@ -31,16 +33,34 @@ def silences_connections(fault: Fault) -> bool:
     return fault.kind == "withhold" and fault.params.get("senders") == "silence"
 
 
+def special_wording(fault: Fault, peer: str = "") -> str:
+    """A template for ``what_happened``, if the fault's parameters make that of its kind misleading. Otherwise "".
+
+    ``peer``: the node that the plan's ``peer`` turned out to be, if that is known.
+    """
+    if silences_connections(fault):
+        return _SILENCED
+    way = str(fault.params.get("way", "both"))
+    if fault.kind != "drop" or way not in _LINK_ENDS:
+        return ""
+    loses_all = fault.params.get("probability") == 1 and not fault.params.get("limit")
+    peer = peer or str(fault.params.get("peer", ""))
+    if not peer:
+        return f"all messages {_DIRECTIONS[way]} {{who}} were lost" if loses_all else ""
+    ends = _LINK_ENDS[way].replace("PEER", peer.replace("{", "{{").replace("}", "}}"))
+    return f"the link {ends} was cut" if loses_all else f"some messages {ends} were lost"
+
+
 def what_happened(
-    kind: str, nodes: Sequence[str], *, action: str = "", everywhere: bool = False, silences: bool = False
+    kind: str, nodes: Sequence[str], *, action: str = "", everywhere: bool = False, wording: str = ""
 ) -> str:
     """One clause, such as "a sync failed on n3".
 
-    ``action``: the name of an operator action. ``silences``: see ``silences_connections``.
+    ``action``: the name of an operator action. ``wording``: see ``special_wording``.
     """
     if kind == "partition" and not nodes:
         return "the network was partitioned"
-    template = _SILENCED if silences else words_for(kind).past
+    template = wording or words_for(kind).past
     return template.format(
         who="all nodes" if everywhere else _names(nodes),
         was="were" if len(nodes) > 1 else "was",
@@ -76,7 +96,7 @@ def narrative(faults: Iterable[tuple[Fault, Sequence[str]]]) -> str:
         nodes = () if ignores_target(fault) else targets
         nodes = processes_of(nodes, fault.process)
         action = str(fault.params.get("name", ""))
-        clause = what_happened(fault.kind, nodes, action=action, silences=silences_connections(fault))
+        clause = what_happened(fault.kind, nodes, action=action, wording=special_wording(fault))
         is_simultaneous = previous is not None and _act_on_links_together(previous, fault)
         if is_simultaneous and clause == previous_clause:
             continue
@@ -103,7 +123,9 @@ def _act_on_links_together(one: Fault, other: Fault) -> bool:
 
 def _capitalized(clause: str) -> str:
     """Capitalize the first word, unless it may be a node's name."""
-    return clause[0].upper() + clause[1:] if clause.startswith(("a ", "an ", "the ", "some ", "open ")) else clause
+    return (
+        clause[0].upper() + clause[1:] if clause.startswith(("a ", "an ", "the ", "some ", "all ", "open ")) else clause
+    )
 
 
 def place_in_words(fault: Fault) -> str:

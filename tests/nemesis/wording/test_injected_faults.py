@@ -1,5 +1,7 @@
 """Faults in plain words."""
 
+import pytest
+
 from nemesis.faults import KINDS, Fault
 from nemesis.faults.kind import Words
 from nemesis.wording.injected_faults import narrative, what_happened
@@ -25,3 +27,19 @@ def test_link_faults_that_begin_together_are_no_sequence():
         "Some messages of n1 were reordered, and some messages of n2 were duplicated"
     )
     assert narrative([reorder, later]) == "Some messages of n1 were reordered, then some messages of n1 were reordered"
+
+
+@pytest.mark.parametrize(
+    ("params", "expected"),
+    [
+        ({"probability": 1, "peer": "n2"}, "The link between n1 and n2 was cut"),
+        ({"probability": 1, "peer": "n2", "way": "out"}, "The link from n1 to n2 was cut"),
+        ({"probability": 1, "peer": "n2", "way": "in"}, "The link from n2 to n1 was cut"),
+        ({"probability": 1, "peer": "n2", "limit": 3}, "Some messages between n1 and n2 were lost"),
+        ({"probability": 0.5, "peer": "n2"}, "Some messages between n1 and n2 were lost"),
+        ({"probability": 1, "way": "in"}, "All messages to n1 were lost"),
+        ({"probability": 0.5}, "Some messages of n1 were lost"),
+    ],
+)
+def test_drop_says_which_link_lost_how_much(params, expected):
+    assert narrative([(Fault(kind="drop", target="agent:n1", at_ns=0, params=params), ["n1"])]) == expected

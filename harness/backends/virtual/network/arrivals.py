@@ -108,6 +108,7 @@ class Arrivals:
         return next((rule for rule in rules if isinstance(rule, Cut) and rule.stops(source.pid, target.pid)), None)
 
     def _arrive(self, message: Message) -> None:
+        self._links.count_arrival(message.source.node, message.target.node)
         cut = self.cut_between(message.source, message.target)
         if cut is not None and self._is_past_window(cut):
             cut = None

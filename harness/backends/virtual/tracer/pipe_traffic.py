@@ -63,6 +63,7 @@ class PipeTraffic:
         scheduler = thread.machine.scheduler
         arrivals = thread.machine.network.arrivals
         while arrivals is not None and (cut := self.cut_of(thread, pipes, is_feeder=is_feeder)):
+            cut.tally.seen += 1
             cut.count_stopped(is_held=True)
             arrivals.on_release.append(lambda: scheduler.wake(thread))
             scheduler.block(thread, None)

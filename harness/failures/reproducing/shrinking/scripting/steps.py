@@ -17,7 +17,7 @@ from harness.text.lists import joined
 from harness.workloads.specified.calls import show_call, show_result
 from nemesis.faults import KINDS, Fault, ignores_target
 from nemesis.plan import Plan, members
-from nemesis.wording.injected_faults import noun, place_in_words, processes_of, silences_connections, what_happened
+from nemesis.wording.injected_faults import noun, place_in_words, processes_of, special_wording, what_happened
 from reports.wording import count
 
 MAX_STEPS = 40
@@ -140,7 +140,7 @@ def _fault_steps(run: FailedRun, calls: list[RecordedCall], is_application: bool
 def _fault_in_words(fault: Fault, targets: tuple[str, ...]) -> str:
     nodes = processes_of(() if ignores_target(fault) else targets, fault.process)
     action = str(fault.params.get("name", ""))
-    return what_happened(fault.kind, nodes, action=action, silences=silences_connections(fault)) + place_in_words(fault)
+    return what_happened(fault.kind, nodes, action=action, wording=special_wording(fault)) + place_in_words(fault)
 
 
 def _numbered(rows: list[tuple[str, str]]) -> tuple[str, ...]:
