@@ -9,11 +9,14 @@ from typing import cast
 
 from harness.backends.contract import BlackBoxBackend
 from harness.checkers.blackbox import not_formed
+from harness.checkers.blackbox.log_agreement import has_stopped_learner
+from harness.checkers.case import Case
 from harness.clients.finale import FINALE_IS_OVER
 from harness.consistency_levels import WEAK, level_of
 from harness.errors import UserError
 from harness.plugins.registry import plugin_of
 from harness.record.availability import READS
+from harness.record.rows import RecordedRun
 from harness.runs.audit import Audit
 from harness.runs.early_end import have_diverged
 from harness.runs.forming import Forming
@@ -57,6 +60,7 @@ The margin is for busy machines, where even a healthy system recovers more slowl
 """
 FINALE_FACTOR = 2
 """A workload's finale may take this multiple of the recovery time."""
+FIRST_PAUSE_NS = 250 * MILLISECOND
 FIRST_SUCCESS_NS = 4 * SECOND
 """Without faults, an operation must succeed within this time plus one operation timeout."""
 
@@ -313,6 +317,7 @@ class BlackBoxProcedure:
                 self._has_diverged = have_diverged(run.directory, run.plan)
         if self._has_diverged:
             return
+        self._await_learners()
         self._await_consumers()
         totals = backend.client_totals()
         if totals is not None and not totals["progressed"]:
@@ -340,6 +345,23 @@ class BlackBoxProcedure:
     def _final_victims(self) -> dict[int, str]:
         """The numbers and names of the nodes without a trusted program."""
         return {view.id: view.name for view in self._backend.agents() if not view.trust.trusted}
+
+    def _await_learners(self) -> None:
+        """Give a learner that has stopped the time for recovery. Each look reads the logs, so the pauses grow."""
+        run = self._run
+        declarations = declared.declared_by(self._system)
+        if not declarations.agreement or declarations.digest:  # the digests have their own wait
+            return
+        if run.scheduler.active() or run.scheduler.verification.failed:
+            return
+        waited_ns = 0
+        while waited_ns < run.plan.settle_ns and run.on_track:
+            with run.watchdog.paused():
+                if not has_stopped_learner(Case(RecordedRun(run.directory), run.plan)):
+                    return
+            pause_ns = min(max(FIRST_PAUSE_NS, waited_ns), run.plan.settle_ns - waited_ns)
+            run.sleep(pause_ns)
+            waited_ns += pause_ns
 
     def _await_consumers(self) -> None:
         """Wait until every consumer of a log or watch has reached the end, for as long as their backlog shrinks."""

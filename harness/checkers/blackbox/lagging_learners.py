@@ -20,6 +20,10 @@ class Lag(NamedTuple):
     """Whether the learner was behind at the final heal, and has not caught up although its node was healthy."""
     seems_stuck: bool = False
     """Whether it has also stayed behind through a quiet period that outlasts the recovery time."""
+    is_awaited: bool = False
+    """Whether it has stopped after logging before, while two others go on. The run then waits for it."""
+    is_overdue: bool = False
+    """Whether it has stopped, and has either never logged or had the recovery time since the final heal."""
 
 
 def lags(case: Case, learned: LoggedValues) -> Iterator[Lag]:
@@ -31,20 +35,29 @@ def lags(case: Case, learned: LoggedValues) -> Iterator[Lag]:
         if newest:
             since_ns = case.started_ns + learned.first[newest[-1]].evidence.time_ns
             has_stopped = since_ns < (case.healed_ns or 0) and _is_healthy(case, node_of_learner(learner))
-            seems_stuck = has_stopped and learner in learned.known and _has_had_time(case, learned, newest)
-            yield Lag(f"{name} is {len(newest):,} behind", has_stopped, seems_stuck)
+            shared = _logged_by_several(learned, newest)
+            is_awaited = has_stopped and learner in learned.known and bool(shared)
+            has_waited = case.ended_ns - (case.healed_ns or 0) >= case.plan.settle_ns
+            yield Lag(
+                f"{name} is {len(newest):,} behind",
+                has_stopped,
+                seems_stuck=is_awaited and _has_had_time(case, learned, shared),
+                is_awaited=is_awaited,
+                is_overdue=has_stopped and (has_waited or learner not in learned.known),
+            )
         elif missed:
             yield Lag(f"{name} skipped {len(missed):,}", has_stopped=False)
 
 
-def _has_had_time(case: Case, learned: LoggedValues, missed: list[str]) -> bool:
-    """Whether the others went on learning for longer than the recovery time, without a fault.
+def _logged_by_several(learned: LoggedValues, missed: list[str]) -> list[str]:
+    """A key that only one node has logged does not count, because perhaps only a leader prints this line."""
+    return [key for key in missed if sum(key in keys for keys in learned.known.values()) > 1]
 
-    A key that only one node has logged does not count, because perhaps only a leader prints this line.
-    """
-    shared = (key for key in missed if sum(key in keys for keys in learned.known.values()) > 1)
-    times_ns = [case.started_ns + learned.first[key].evidence.time_ns for key in shared]
-    return bool(times_ns and long_quiet_periods(case, (min(times_ns), max(times_ns))))
+
+def _has_had_time(case: Case, learned: LoggedValues, missed: list[str]) -> bool:
+    """Whether the others went on learning for longer than the recovery time, without a fault."""
+    times_ns = [case.started_ns + learned.first[key].evidence.time_ns for key in missed]
+    return bool(long_quiet_periods(case, (min(times_ns), max(times_ns))))
 
 
 def _silent_nodes(case: Case, learned: LoggedValues) -> list[str]:

@@ -86,6 +86,11 @@ def check_excerpt(case: Case) -> CheckResult | None:
     return _Check(case, is_whole_run=False).result()
 
 
+def has_stopped_learner(case: Case) -> bool:
+    """Whether a learner has logged nothing new since the final heal, although it lacks values and its node is healthy."""
+    return _Check(case, is_whole_run=False).has_stopped_learner()
+
+
 class _Check:
     """Collects the outcome of each *invariant*: a pattern, or the digests."""
 
@@ -130,6 +135,14 @@ class _Check:
         if settings.digest:
             self._compare_digests()
         return self._conclude() if self._matched or settings.digest else None
+
+    def has_stopped_learner(self) -> bool:
+        for name, pattern in self._settings.agreement.items():
+            if has_value(pattern):
+                learned = logged_values(self._read(name, pattern, may_be_absent=True, must_agree=True))
+                if any(lag.is_awaited for lag in lags(self._case, learned)):
+                    return True
+        return False
 
     def _conclude(self) -> CheckResult:
         stats: dict[str, Any] = {"matched_lines": dict(self._matched), "compared": self._compared}
@@ -230,7 +243,7 @@ class _Check:
             )
             self._gaps.append(text)
             self._excused.append(notable(STUCK_LEARNER, text, name))
-        elif stopped := [lag.text for lag in found[:MAX_NAMED_LAGS] if lag.has_stopped]:
+        elif stopped := [lag.text for lag in found[:MAX_NAMED_LAGS] if lag.is_overdue]:
             text = f"a learner does not catch up on {name!r}: at the end, {joined(stopped)}"
             self._excused.append(Excuse("state/learner-behind", text))
         texts = [lag.text for lag in found[:MAX_NAMED_LAGS]]

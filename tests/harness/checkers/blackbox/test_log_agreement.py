@@ -219,6 +219,18 @@ def test_learner_that_stays_silent_without_a_fault_does_not_pass(tmp_path, other
     assert ("unconfirmed/stuck-learner" in [excuse.rule for excuse in check.excused]) == is_stuck
 
 
+@pytest.mark.parametrize(("last_s", "excuses"), [(21, []), (40, ["unconfirmed/stuck-learner"])])
+def test_learner_gets_the_time_for_recovery_before_any_warning(tmp_path, last_s, excuses):
+    run = Run(tmp_path, ENTRY)
+    run.settle_ns = 10 * 10**9
+    run.fault("pause", 1.5, 20, "n3")
+    for second in range(1, last_s + 1):
+        for node in NODES if second == 1 else NODES[:2]:
+            run.log(second, node, f"applied {second}: a")
+    run.note(last_s, "end")
+    assert [excuse.rule for excuse in run.check("agreement").excused] == excuses
+
+
 def test_truncated_log_does_not_pass(tmp_path):
     run = Run(tmp_path, ENTRY)
     for node in NODES:
