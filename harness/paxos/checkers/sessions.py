@@ -19,6 +19,7 @@ from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.paxos.checkers.violations import about_entry
 from harness.record.results import CheckResult, Violation
+from harness.record.rows import client_name
 from paxos_impl.extensions.decrees import DECREES
 
 NAME = "sessions"
@@ -81,7 +82,8 @@ class _SessionRules:
         slots = self.opened.setdefault(client, [])
         if self.uses.must_exist(client):
             before = slots[-1] if slots else entry.slot
-            what = f"opened another session for client {client}, whose session of slot {before} must still be there"
+            name = client_name(client)
+            what = f"opened another session for client {name}, whose session of slot {before} must still be there"
             self.violations.append(about_entry("sessions/opened-twice", entry, what))
         slots.append(entry.slot)
         self.session_of.pop(client, None)
@@ -89,7 +91,7 @@ class _SessionRules:
     def _report_outlived(self, entry: Entry) -> None:
         command = entry.command
         what = (
-            f"executed operation {command.seq} of client {command.client}, although {self.uses.capacity} other "
+            f"executed operation {command.seq} of client {client_name(command.client)}, although {self.uses.capacity} other "
             "sessions were used since its last one, so its session should have expired"
         )
         self.violations.append(about_entry("sessions/outlived", entry, what, key=command.key))
@@ -104,7 +106,7 @@ class _SessionRules:
             is_current_session = len(self.opened.get(client, ())) == 1
         if is_current_session and self.uses.must_exist(client):
             what = (
-                f"rejected operation {command.seq} of client {client} as expired, although fewer than "
+                f"rejected operation {command.seq} of client {client_name(client)} as expired, although fewer than "
                 f"{self.uses.capacity} other sessions were used since its last one"
             )
             self.violations.append(about_entry("sessions/expired-early", entry, what))

@@ -56,10 +56,22 @@ def first_broken_step(model: RunModel, violation: Violation, events: list[Event]
         broken = next((event for event in named if event.stack), None)
     if broken is None:
         return []
+    scope = "Of these steps" if violation.slot is None else f"In slot {violation.slot}"
     return [
-        f"The first step that breaks a rule is that of {broken.node} at {instant(broken.time_ns)}.",
+        f"{scope}, the first step that breaks a rule is that of {broken.node} at {instant(broken.time_ns)}.",
         f"That step is traced at {place(broken.stack[0])}",
+        *_earlier_violation(model, broken.time_ns),
     ]
+
+
+def _earlier_violation(model: RunModel, before_ns: int) -> list[str]:
+    """The same bug may have struck in another slot before, without making the learners disagree."""
+    timed = [one for check in model.checks for one in check.violations if one.time_ns]
+    first = min(timed, key=lambda one: run_time(model, one.time_ns), default=None)
+    if first is None or run_time(model, first.time_ns) >= before_ns:
+        return []
+    when = instant(run_time(model, first.time_ns))
+    return [f"The run's first violation is of {first.rule}, at {when}: {first.sentence.rstrip('.')}."]
 
 
 def _add_events(account: Account, found: Counterexample, model: RunModel, stack_of: StackOf) -> None:

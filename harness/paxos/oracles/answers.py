@@ -24,7 +24,7 @@ from harness.checkers.agreed_log import Value
 from harness.paxos.oracles.events import FirstFreeSlot, RequestId, Status, Unused
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
-from harness.record.rows import Ballot
+from harness.record.rows import Ballot, client_name
 from paxos_impl.extensions.decrees import MEMBER
 
 Key = tuple[int, int]
@@ -149,7 +149,7 @@ class Answers(BaseOracle):
 
 def _describe(key: Key) -> str:
     client, seq = key
-    return f"command {seq} of client {client}"
+    return f"command {seq} of client {client_name(client)}"
 
 
 def _key_of(command: Any) -> Key:

@@ -22,7 +22,7 @@ from typing import Any
 from harness.checkers.agreed_log import Value
 from harness.paxos.oracles.events import FirstFreeSlot, Outcome, Unused, skipped_commands
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
-from harness.record.rows import Ballot
+from harness.record.rows import Ballot, client_name
 
 
 class Epochs(BaseOracle):
@@ -57,7 +57,7 @@ class Epochs(BaseOracle):
                 continue
             first = self.bound.setdefault((client, seq), epoch)
             if first != epoch:
-                what = f"command {seq} of client {client} was bound to epoch {first}, and now to {epoch}"
+                what = f"command {seq} of client {client_name(client)} was bound to epoch {first}, and now to {epoch}"
                 self.sink.add("epoch/bound-anew", what, time_ns, (agent,), slot)
 
     def on_first_applied(
@@ -72,7 +72,8 @@ class Epochs(BaseOracle):
             skipped_as = skipped.get(index)
             if epoch is None:
                 continue
-            what = f"in epoch {self.epoch}: command {command.seq} of client {command.client}, which is bound to {epoch}"
+            name = client_name(command.client)
+            what = f"in epoch {self.epoch}: command {command.seq} of client {name}, which is bound to {epoch}"
             if skipped_as is None and epoch != self.epoch:
                 self.sink.blame("epoch/executed", agent, f"executes {what}", time_ns, slot)
             elif skipped_as is None:

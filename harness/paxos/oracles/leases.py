@@ -15,7 +15,7 @@ Assumptions about the events
 from harness.paxos.oracles.electorate import Electorate
 from harness.paxos.oracles.events import AnsweredRead, LastSlot, Unused
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
-from harness.record.rows import Ballot
+from harness.record.rows import Ballot, client_name
 from harness.text.times import span
 
 ROUNDING_NS = 1000
@@ -81,7 +81,8 @@ class Leases(BaseOracle):
                     grantors |= 1 << acceptor
         if not self.electorate.is_quorum(max(read_index, slot) + 1, grantors):
             what = (
-                f"answers read {seq} of client {client} at {show(ballot)} by lease, but only {grantors.bit_count()} "
-                "acceptors (fewer than a quorum) have granted a lease that is still valid on a correct clock"
+                f"answers read {seq} of client {client_name(client)} at {show(ballot)} by lease, "
+                f"but only {grantors.bit_count()} acceptors (fewer than a quorum) have granted a lease "
+                "that is still valid on a correct clock"
             )
             self.sink.blame("lease/not-granted", agent, what, time_ns, slot, ballot=ballot)

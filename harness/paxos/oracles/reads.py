@@ -23,7 +23,7 @@ from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.events import AnsweredRead, FirstFreeSlot, LastSlot, RequestId, Unused
 from harness.paxos.oracles.memberships import Memberships
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
-from harness.record.rows import Ballot
+from harness.record.rows import Ballot, client_name
 
 
 class _Arrival(NamedTuple):
@@ -112,7 +112,7 @@ class Reads(BaseOracle):
             why = "no quorum has confirmed that ballot since the read arrived"
         else:
             return
-        what = f"answers read {seq} of client {client} at {show(ballot)} from its state after slot {slot}; {why}"
+        what = f"answers read {seq} of client {client_name(client)} at {show(ballot)} from its state after slot {slot}; {why}"
         self.sink.blame(rule, agent, what, time_ns, max(applied, last_open), ballot=ballot)
 
     def _is_confirmed(self, leader: int, ballot: Ballot, slot: int, since_ns: int) -> bool:
