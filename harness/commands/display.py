@@ -1,7 +1,8 @@
 """Shows progress on standard error: a frame that is redrawn in place on a terminal, and otherwise plain lines.
 
 A thread does the drawing, so the clock keeps running while a command computes or waits. Commands print as usual: the
-frame is erased before any text is written, and drawn again below it. A background job shows no progress.
+frame is erased before any text is written, and drawn again below it. A background job shows no progress,
+unless a script waits for it, as for `timeout`. It then prints plain lines.
 
 rich renders the frame, but ``rich.live`` does not place it. That class erases a frame by counting its lines, which goes
 wrong after a resize or a child process's output. Here the cursor rests at the start of the frame, so erasing everything
@@ -14,6 +15,7 @@ import contextlib
 import os
 import signal
 import sys
+import termios
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -58,6 +60,20 @@ def _is_in_background() -> bool:
         return False
 
 
+def _is_awaited() -> bool:
+    """Whether the terminal belongs to an ancestor that shows no prompt. A shell's line editor leaves canonical mode."""
+    import psutil
+
+    terminal = sys.stderr.fileno()
+    try:
+        local_modes = termios.tcgetattr(terminal)[3]
+        if not local_modes & termios.ICANON or local_modes & termios.TOSTOP:
+            return False
+        return os.tcgetpgrp(terminal) in {os.getpgid(parent.pid) for parent in psutil.Process().parents()}
+    except (OSError, termios.error, psutil.Error):
+        return False
+
+
 class Display:
     def __init__(self) -> None:
         self._view: View | None = None
@@ -88,9 +104,12 @@ class Display:
         """Print the view as a line, if no frame shows it and a line is due."""
         is_due = at_once or time.monotonic() - self._written_s >= PLAIN_EVERY_S
         if is_due and not self._is_live and not self._is_muted and sys.stderr is not None:
-            self._written_s = time.monotonic()
-            sys.stderr.write(one_line(view.line()) + "\n")
-            sys.stderr.flush()
+            self._print_line(view)
+
+    def _print_line(self, view: View) -> None:
+        self._written_s = time.monotonic()
+        sys.stderr.write(one_line(view.line()) + "\n")
+        sys.stderr.flush()
 
     @contextlib.contextmanager
     def running(self, idle: View) -> Iterator[None]:
@@ -161,6 +180,8 @@ class Display:
             self.log(view)
         elif _is_in_background():
             self._is_drawn = False
+            if time.monotonic() - self._written_s >= PLAIN_EVERY_S and _is_awaited():
+                self._print_line(view)
         elif view is not self._idle or self._is_drawn or time.monotonic() - self._written_s >= IDLE_AFTER_S:
             self._draw(view)
 

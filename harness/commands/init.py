@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
 TEMPLATE = "my_store.py"
 SPECIFICATION_TEMPLATE = "hotel.py"
+PAXOS_TEMPLATE = "my_paxos.py"
 PAXOS_AGENTS = "agents.py"
 SUFFIXES = {"go": ".go", "node": ".mjs"}
 BUILD_S = 300
@@ -58,7 +59,7 @@ EXAMPLES = {
 
 
 @click.command(cls=Command, examples=EXAMPLES)
-@click.argument("file", type=FILE, default=TEMPLATE)
+@click.argument("file", type=FILE, required=False)
 @click.option(
     "--specification", is_flag=True, help="Write a test of a booking service, with operations of its own, instead."
 )
@@ -78,10 +79,19 @@ EXAMPLES = {
 )
 @json_option
 def command(
-    file: Path, client: str | None, specification: bool, as_json: bool, paxos: bool = False, **compose_options: Any
+    file: Path | None,
+    client: str | None,
+    specification: bool,
+    as_json: bool,
+    paxos: bool = False,
+    **compose_options: Any,
 ) -> int:
     """Write a system file, which says how to start your nodes and connect to them. As written, it runs a small
-    replicated store in Python; put your own program in its place."""
+    replicated store in Python; put your own program in its place.
+
+    FILE is my_store.py by default, or my_paxos.py with --paxos.
+    """
+    file = file or Path(PAXOS_TEMPLATE if paxos else TEMPLATE)
     if file.suffix != ".py":
         file = file.with_name(f"{file.name}.py")
     if specification and (client or compose_options["compose"]):

@@ -163,7 +163,7 @@ BACKGROUND_JOB = """
 import os, signal, subprocess, sys, termios, time
 signal.signal(signal.SIGTTOU, signal.SIG_IGN)
 modes = termios.tcgetattr(0)
-modes[3] &= ~termios.ECHO  # the echo of the typed line could come after the prompt
+modes[3] &= ~(termios.ECHO | termios.ICANON)  # as a shell's line editor does
 termios.tcsetattr(0, termios.TCSANOW, modes)
 reading, writing = os.pipe()
 job = subprocess.Popen([sys.executable, "-c", sys.argv[1], str(reading)], pass_fds=[reading], process_group=0)
@@ -175,6 +175,20 @@ print("fg")
 os.tcsetpgrp(0, job.pid)
 job.wait()
 """
+
+
+AWAITED_JOB = """
+import os, subprocess, sys
+reading, writing = os.pipe()
+os.write(writing, b"show the detail\\n")
+subprocess.run([sys.executable, "-c", sys.argv[1], str(reading)], pass_fds=[reading], process_group=0)
+"""
+
+
+def test_job_that_a_script_waits_for_prints_plain_lines():
+    with Screen([sys.executable, "-c", AWAITED_JOB, PROGRAM]) as screen:
+        screen.wait_for("the detail")
+        assert b"\x1b" not in screen.output
 
 
 def test_background_job_draws_nothing_until_it_gets_the_terminal():
