@@ -99,6 +99,15 @@ class Browser:
         scheme = {"name": "prefers-color-scheme", "value": "dark" if dark else "light"}
         self.call("Emulation.setEmulatedMedia", features=[scheme])
         self.call("Page.navigate", url=path if isinstance(path, str) else path.resolve().as_uri())
+        self._await_page(scripted=scripted)
+
+    def back(self) -> None:
+        """Go to the previous page. It must not be in the back/forward cache, from which it would not be loaded."""
+        history = self.call("Page.getNavigationHistory")
+        self.call("Page.navigateToHistoryEntry", entryId=history["entries"][history["currentIndex"] - 1]["id"])
+        self._await_page(scripted=True)
+
+    def _await_page(self, *, scripted: bool) -> None:
         while self._message().get("method") != "Page.loadEventFired":
             pass
         if scripted:

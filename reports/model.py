@@ -31,7 +31,7 @@ from harness.record.majority import without_majority
 from harness.record.outage_causes import Cause
 from harness.record.periods import Period, total_ns
 from harness.record.recovery import fault_starts_ns
-from harness.record.results import CheckResult, FaultResult, Results, ShrinkFacts, Verdict
+from harness.record.results import CheckResult, FaultResult, Results, ShrinkFacts, Verdict, Violation
 from harness.record.rows import (
     NO_NODE,
     AgentEvent,
@@ -390,6 +390,13 @@ def run_time(model: RunModel, time_ns: int) -> int:
     return time_ns - model.started_ns if is_raw else time_ns
 
 
+def violation_time_ns(model: RunModel, violation: Violation) -> int:
+    """Its place on the timeline. A violation without a time was found at the end of the run."""
+    if not violation.time_ns and not violation.events:
+        return model.duration_ns
+    return min(max(0, run_time(model, violation.time_ns)), model.duration_ns)
+
+
 def fault_name(fault: FaultResult) -> str:
     """Kind and targets: ``delay on a0``."""
     return f"{fault.kind} on {joined(fault.targets[:8])}" if fault.targets else fault.kind
@@ -408,4 +415,6 @@ def device(kind: str) -> str:
     known = KINDS.get(kind.removeprefix("final "))
     if known is not None and known.device == "lifecycle":
         return "process"
+    if kind == "partition":  # it often comes on top of a delay or loss that lasts the whole run
+        return "partition"
     return known.device if known and known.device in DEVICE_COLOURS else "other"

@@ -231,6 +231,10 @@ def _draw_lanes(panel: Axes, lanes: list[Lane], model: RunModel) -> None:
     for row, lane in enumerate(lanes):
         if labels[row]:
             panel.axhline(row - 0.5, xmin=-0.04, color=QUIET, linewidth=0.5, clip_on=False)
+        if lane.device == "alarm":
+            times_s = [bar.begin_ns / 1e9 for bar in lane.bars]
+            panel.scatter(times_s, [row] * len(times_s), marker="D", s=28, color=OUTAGE, clip_on=False, zorder=3)
+            continue
         for (category, landed), bars in groupby(sorted(lane.bars, key=_look), key=_look):
             periods = _in_seconds((bar.begin_ns, bar.end_ns) for bar in bars)
             # The outline keeps a bar without a length visible.
@@ -255,7 +259,7 @@ def _look(bar: Bar) -> tuple[str, bool]:
 def _bar_style(category: str, landed: bool) -> dict[str, Any]:
     if category == "forced":
         return _FORCED
-    colour = (DEVICE_COLOURS | {"leader": LEADER, "event": INK, "alarm": OUTAGE})[category]
+    colour = (DEVICE_COLOURS | {"leader": LEADER, "event": INK})[category]
     if not landed:
         return {"facecolor": "white", "edgecolor": colour, "linestyle": "--"}
     return {"facecolor": colour, "edgecolor": colour}
@@ -506,7 +510,7 @@ def _fault_name(fault: FaultResult) -> str:
 
 
 def _shade(panel: Axes, lanes: list[Lane]) -> None:
-    """Shade the periods with faults, once per fault category, so that overlapping faults are not darker."""
+    """Shade the periods with faults, in the colour of their category."""
     for name, spans in shaded(lanes).items():
         for begin, end in spans:
             panel.axvspan(

@@ -9,11 +9,13 @@ from pathlib import Path
 from harness.api.listener import Listener
 from harness.api.options import PathLike
 from harness.api.planning import given_plan
+from harness.campaigns.tally import CampaignResult
+from harness.campaigns.views import MAX_REPORTS, renew_pages_above
 from harness.errors import UserError
 from harness.failures.explaining.explain import explain_run
 from harness.failures.reproducing.backend_choice import deterministic_backend
 from harness.findings.finding import kept_for
-from harness.record.explanation import Explanation
+from harness.record.explanation import Explanation, run_to_explain
 from harness.record.results import SHRUNK_PLAN, SHRUNK_RUN, read_results
 from harness.record.store import find_run, new_run_directory
 from harness.runs.checking import render
@@ -25,10 +27,12 @@ from harness.workers.deadline import OutOfTime, deadline
 from harness.workers.interrupt import interruptible
 from harness.workers.pool import call_within_deadline
 from nemesis.plan import Plan
+from reports.formats.findings import missing_explanation
 from reports.text.failure import is_explicable, is_traced
 
 TRACED_RUN_S = 30.0
 """How long a failed `torture run` may spend on its explanation."""
+LATE_FINDINGS_S = 30.0
 
 
 def explain(target: PathLike, *, store: PathLike = "store", listener: Listener | None = None) -> Explanation:
@@ -56,9 +60,7 @@ def explain_target(target: PathLike, store: Path, listener: Listener) -> tuple[P
         explanation = explain_run(plan, run, kept_for(original), scratch, listener.busy)
     if is_writable:
         listener.busy("writing the report")
-        for page in dict.fromkeys((run, original)):
-            for warning in render(page, pictures=False) if (page / "results.json").is_file() else ():
-                listener.warning(warning)
+        _renew_reports(run, original, listener)
         if explanation.instance:
             _draw_story(run, listener)
     return run, explanation
@@ -93,6 +95,30 @@ def explain_traced_run(result: RunResult, listener: Listener) -> None:
     if try_to_explain(Path(result.directory), TRACED_RUN_S):
         for warning in render(Path(result.directory), pictures=False):
             listener.warning(warning)
+
+
+def explain_late_findings(campaign: CampaignResult, listener: Listener) -> None:
+    """Explain the new findings for which the campaign had no time left, and renew the pages that show them."""
+    late = [] if campaign.interrupted else list(filter(missing_explanation, campaign.findings[:MAX_REPORTS]))
+    ends_s = time.monotonic() + LATE_FINDINGS_S
+    try:
+        for original in (Path(finding.directory) for finding in late):
+            listener.busy("explaining the findings")
+            run = run_to_explain(original)
+            with interruptible():
+                explanation = try_to_explain(run, ends_s - time.monotonic())
+            if explanation is not None:
+                _renew_reports(run, original, listener)
+    except KeyboardInterrupt:
+        campaign.interrupted = True  # its failures must still be reported
+
+
+def _renew_reports(run: Path, original: Path, listener: Listener) -> None:
+    """``run`` has been explained. It is the original, or its shrunk run."""
+    pages = [page for page in dict.fromkeys((run, original)) if (page / "results.json").is_file()]
+    warnings = [warning for page in pages for warning in render(page, pictures=False)]
+    for warning in (*warnings, *renew_pages_above(run)):
+        listener.warning(warning)
 
 
 def _explain_quietly(run: Path, scratch: Path) -> Explanation:

@@ -19,6 +19,7 @@ from harness.api.running import usable_cores
 from harness.backends.registry import find_backend, recorded_backend
 from harness.backends.virtual.fingerprint import file_hashes
 from harness.campaigns.clock import CampaignClock
+from harness.campaigns.views import renew_pages_above
 from harness.errors import HarnessFault, UserError
 from harness.failures.reproducing.backend_choice import named_backend, search_backend
 from harness.failures.reproducing.ongoing import ongoing_runs
@@ -383,3 +384,5 @@ def _write_reports(
     for page in pages:
         for warning in render(page, pictures=pictures):
             listener.warning(warning)
+    for warning in renew_pages_above(directory):
+        listener.warning(warning)

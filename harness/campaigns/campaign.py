@@ -249,7 +249,8 @@ def _open_ledger(
     history = History([store.inherit(finding) for finding in unknown], build)
     for finding in filter(history.fails, history.findings):
         triage.inherit(finding, partial(on_todays_system, today=today))
-    ledger = Ledger(system, runner, state, store, memory, triage, history, build, gaps_of(today))
+    mutant = today.mutant.id if today.mutant else None
+    ledger = Ledger(system, runner, state, store, memory, triage, history, build, gaps_of(today), mutant)
     if earlier is not None:
         ledger.crash_tests.inherited = read_untested(earlier.directory, partial(on_todays_system, today=today))
     ledger.commit()

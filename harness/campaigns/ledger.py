@@ -49,6 +49,7 @@ class Ledger:
     history: History
     build: Build
     gaps: Gaps = field(default_factory=Gaps)
+    mutant: str | None = None
 
     def __post_init__(self) -> None:
         self.mismatches: list[str] = []
@@ -224,6 +225,7 @@ class Ledger:
             trouble=trouble,
             backend=self.runner.backend,
             system=self.system,
+            mutant=self.mutant,
             undecided=self._clusters(state.undecided),
             mismatches=tuple(self.mismatches),
             untested=tuple(sorted(state.untested)),

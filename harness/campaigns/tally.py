@@ -123,6 +123,8 @@ class CampaignResult(msgspec.Struct):
     """For your own Paxos: a situation, such as `instances with a second ballot` -> how often it occurred."""
     scope: Scope | None = None
     """For your own Paxos: its ``transports``, and the ``sizes`` of its cluster, each with its number of runs."""
+    mutant: str | None = None
+    """The id of the bug that was planted in the built-in Paxos, if any."""
 
     @property
     def verdict(self) -> Verdict:

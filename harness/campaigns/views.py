@@ -1,5 +1,6 @@
 """Keeps the views of a campaign up to date: its JSON files, its page and the reports of its runs."""
 
+import os
 import shutil
 import time
 from collections.abc import Sequence
@@ -10,12 +11,13 @@ import msgspec
 from harness.campaigns.clock import CampaignClock
 from harness.campaigns.tally import CampaignResult
 from harness.files import remove_unfinished_writes
-from harness.record.campaign_database import DATABASE, RESULT, export_views, is_running, read_document
+from harness.record.campaign_database import DATABASE, RESULT, export_views, is_campaign, is_running, read_document
 from harness.record.campaign_verdict import KILLED, RUNNING
 from harness.record.explanation import FILE as EXPLANATION
 from harness.record.explanation import run_to_explain
 from harness.record.results import SHRUNK_RUN
-from harness.runs.checking import check_stored_run, render, render_campaign
+from harness.record.store import INDEX, is_own_index, store_of
+from harness.runs.checking import check_stored_run, index_store, render, render_campaign
 from harness.temporary import remove_leftovers
 
 SCRATCH = "running"
@@ -129,6 +131,22 @@ def write_all_reports(directory: Path) -> list[str]:
         warnings.append(f"the JSON files of {directory} could not be brought up to date: {error}")
     runs = [path for run in sorted(directory.glob("failure-*")) for path in (run / SHRUNK_RUN, run)]
     return warnings + _checked_again(runs) + render_campaign(directory, runs)
+
+
+def renew_pages_above(directory: Path) -> list[str]:
+    """After a run or a campaign has changed: write the pages that show it again. Returns warnings."""
+    store = store_of(directory)
+    if store is None:
+        return []
+    warnings = []
+    own = directory.resolve()
+    for above in (Path(os.path.relpath(path)) for path in own.parents[:2]):  # a shrunk run is two levels down
+        if is_campaign(above) and not is_running(above):  # a running one renews its own page
+            warnings += render_campaign(above, [])
+    for one in (store, store / ".."):
+        if is_own_index(one / INDEX):
+            warnings += index_store(one.resolve())
+    return warnings
 
 
 def _checked_again(runs: Sequence[Path]) -> list[str]:

@@ -8,6 +8,7 @@ from harness.commands.help import Command
 from harness.commands.options import PATH, json_option, store_option
 from harness.commands.output import emit_result
 from harness.commands.progress import Terminal
+from harness.commands.renewal import renew_summary
 
 EXIT_NOT_OBSERVED = 3
 
@@ -32,6 +33,8 @@ def command(path: Path, store: Path, as_json: bool) -> int:
 
     with Terminal(quiet=as_json) as terminal:
         run, explanation = explain_target(path, store, terminal)
+        for warning in renew_summary(run):
+            terminal.warning(warning)
     exit_code = 0 if explanation.exact else EXIT_NOT_OBSERVED
     report = run / "report.html"
     if as_json:

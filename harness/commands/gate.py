@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
+import msgspec
 
 from harness.commands.help import Command
 from harness.commands.options import (
@@ -231,8 +232,7 @@ def _compare_with_baseline(
     if asked is not None:
         result = with_costs_and_search(result, files.baseline, asked, options, jobs, store, as_json)
     series = f"plans {gate.hash_of_plans(files.plans)[:8]}"
-    if mutant is not None:
-        series += f" with {mutant}"
+    result = msgspec.structs.replace(result, mutant=mutant)
     return finish_gate(result, store, series, as_json, _measured_commit(asked))
 
 

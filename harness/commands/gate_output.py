@@ -30,8 +30,11 @@ def finish_gate(result: GateResult, store: Path, series: str, as_json: bool, com
     warnings = _write_or_warn(result, directory, "--store")
     page: Path | None = None
     try:
-        history.add(directory, history.entries_of(result, series, commit))
-        page = write_gate_page(directory, result, history.read(directory, series))
+        entries = []
+        if result.mutant is None:  # a planted bug says nothing about the commit
+            history.add(directory, history.entries_of(result, series, commit))
+            entries = history.read(directory, series)
+        page = write_gate_page(directory, result, entries)
     except Exception as error:
         warnings.append(f"the page could not be written ({type(error).__name__}: {error})")
     warnings += index_store(store)
@@ -72,7 +75,8 @@ def write(result: GateResult, directory: Path, option: str = "--store") -> list[
 
     with writing_to(directory, option):
         directory.mkdir(parents=True, exist_ok=True)
-        (directory / "gate.json").write_bytes(msgspec.json.format(msgspec.json.encode(result), indent=1) + b"\n")
+        fields = msgspec.to_builtins(result) | {"verdict": result.verdict, "sentence": result.sentence}
+        (directory / "gate.json").write_bytes(msgspec.json.format(msgspec.json.encode(fields), indent=1) + b"\n")
     warnings = []
     makers: dict[str, Callable[[GateResult], bytes]] = {
         "summary.md": lambda result: markdown(result).encode(),

@@ -130,50 +130,12 @@ def _print_table(rows: list[dict[str, Any]]) -> None:
 
 
 def _runs(store: Path) -> list[dict[str, Any]]:
-    from harness.record.campaign_database import is_campaign
-    from harness.record.profile import is_profile
+    from reports.listing import entries
 
-    rows = []
-    for run in sorted(store.glob("*/*/"), key=lambda path: path.name, reverse=True):
-        if run.is_symlink() or run.parent.is_symlink():
-            continue
-        if (run / "plan.json").exists():
-            rows.append(_run_row(run))
-        elif is_campaign(run):
-            rows.append(_campaign_row(run))
-        elif is_profile(run):
-            rows.append(_profile_row(run))
-    return rows
-
-
-def _profile_row(directory: Path) -> dict[str, Any]:
-    from reports.pages.index import profile_summary
-
-    try:
-        summary = profile_summary(directory)
-    except Exception as error:
-        return {"run": str(directory), "verdict": None, "sentence": str(error)}
-    return {"run": str(directory), "verdict": str(summary.verdict), "sentence": summary.sentence}
-
-
-def _run_row(run: Path) -> dict[str, Any]:
-    from harness.record.results import read_results
-
-    try:
-        results = read_results(run)
-    except Exception:
-        return {"run": str(run), "verdict": None, "sentence": f"not checked yet; run `torture check {run}`"}
-    return {"run": str(run), "verdict": str(results.verdict), "sentence": results.sentence}
-
-
-def _campaign_row(directory: Path) -> dict[str, Any]:
-    from reports.pages.campaign import read_campaign
-
-    try:
-        campaign = read_campaign(directory)
-    except Exception as error:
-        return {"run": str(directory), "verdict": None, "sentence": f"its results cannot be read: {error}"}
-    return {"run": str(directory), "verdict": campaign.verdict, "sentence": campaign.sentence}
+    return [
+        {"run": str(entry.directory), "verdict": entry.verdict if entry.brief else None, "sentence": entry.sentence}
+        for entry in entries(store)
+    ]
 
 
 def _plan_of(system: str) -> Plan:

@@ -8,6 +8,7 @@ import msgspec
 from harness.commands.help import Command
 from harness.commands.options import PATH, json_option, trust_option
 from harness.commands.output import emit_result, print_warnings
+from harness.commands.renewal import renew_summary
 from harness.errors import UserError
 from harness.record.campaign_verdict import FINISHED
 from harness.trust import reading
@@ -32,6 +33,7 @@ def command(run: Path, baseline: Path | None, trust: bool, as_json: bool) -> int
 
 
 def _report(run: Path, baseline: Path | None, as_json: bool) -> int:
+    from harness.campaigns.views import renew_pages_above
     from harness.record.campaign_database import is_campaign
     from harness.record.results import read_results
     from harness.record.store import find_run
@@ -51,11 +53,12 @@ def _report(run: Path, baseline: Path | None, as_json: bool) -> int:
     is_checked = (directory / "results.json").is_file()
     results = read_results(directory) if is_checked else check_stored_run(directory, warnings)
     warnings += render(directory, None if baseline is None else find_run(baseline))
+    warnings += renew_pages_above(directory) + renew_summary(directory)
     return _finish(as_json, results.verdict, directory, directory / "report.html", warnings)
 
 
 def _report_campaign(directory: Path, as_json: bool) -> int:
-    from harness.campaigns.views import write_all_reports
+    from harness.campaigns.views import renew_pages_above, write_all_reports
     from reports.pages.campaign import read_campaign
 
     try:
@@ -65,7 +68,7 @@ def _report_campaign(directory: Path, as_json: bool) -> int:
             f"the results of the campaign {directory} cannot be read: {error}; `torture report` still works on each "
             "failure-… directory in it"
         ) from None
-    warnings = write_all_reports(directory)
+    warnings = write_all_reports(directory) + renew_pages_above(directory)
     if campaign.phase != FINISHED and not as_json:
         click.echo(f"note: {campaign.sentence}", err=True)
     page = directory / "report.html"

@@ -11,6 +11,7 @@ from harness.commands.wrapping import terminal_columns, wrapped
 from harness.record.explanation import Explanation
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import CheckResult, Results, Verdict, checks_by_severity, limited
+from harness.text.planted_bug import with_planted_bug
 from harness.text.times import instant
 from reports.pages.sections.line_coverage import summary_line
 from reports.pages.sections.sites import reached
@@ -80,7 +81,8 @@ def print_verdict(results: Results, directory: Path, warnings: list[str]) -> Non
 
 
 def _print_details(results: Results, directory: Path, warnings: list[str]) -> None:
-    print_headline(results.verdict, printed(failure.verdict_sentence(results), MAX_SENTENCE))
+    sentence = with_planted_bug(failure.verdict_sentence(results), results.mutant)
+    print_headline(results.verdict, printed(sentence, MAX_SENTENCE))
     caveats = caveats_of(results)
     print_limits(caveats)
     failed = failure.summarize_failure(results)

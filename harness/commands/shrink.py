@@ -25,6 +25,7 @@ from harness.commands.options import (
 )
 from harness.commands.output import MAX_SENTENCE, emit, print_styled, print_warnings
 from harness.commands.progress import Terminal
+from harness.commands.renewal import renew_summary
 from harness.commands.replay import other_system_option
 from harness.commands.wrapping import wrapped, wrapped_step
 from harness.failures.reproducing.plan_size import unit_of
@@ -78,6 +79,8 @@ def command(path: Path, as_json: bool, **options: Any) -> int:
         except Interrupted as interrupt:
             result = interrupt.result
             exit_code = EXIT_INTERRUPTED
+        for warning in renew_summary(path):
+            terminal.warning(warning)
     if as_json:
         fields = {"verdict": "PASS" if result.rule is None else "FAIL", "exit_code": exit_code, "run_directory": run}
         emit(fields if result.rule is None else fields | _summary(result) | {"warnings": terminal.warnings})

@@ -6,7 +6,6 @@ import contextlib
 import os
 import random
 import shlex
-import shutil
 import signal
 import sys
 import traceback
@@ -16,6 +15,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from harness.api.explaining import explain_late_findings
 from harness.cli import error_message, exit_code_for
 from harness.commands import run, simulate
 from harness.commands.display import DISPLAY
@@ -23,15 +23,17 @@ from harness.commands.output import emit, print_styled
 from harness.commands.wrapping import terminal_columns
 from harness.make_torture.leader_costs import leader_costs
 from harness.make_torture.outcome import ERROR, FAILED, Outcome, outcome_of_campaign, outcome_of_run, worst_exit_code
-from harness.make_torture.page import PAGE, write_summary
+from harness.make_torture.page import PAGE, RECORD, write_summary
 from harness.make_torture.parts import Part, configured_parts
 from harness.make_torture.progress import PartProgress
 from harness.make_torture.screen import COLUMNS, brief, result_screen
 from harness.make_torture.system_parts import as_words, given_options, system_parts
 from harness.record.results import EXIT_INTERRUPTED
 from harness.redaction.output import write_masked
+from harness.runs.checking import index_store
 from harness.runs.result import RunResult
 from harness.systems.loading import find
+from harness.text.program import program
 from harness.workers.interrupt import INTERRUPTS, deferred_interrupts
 
 if TYPE_CHECKING:
@@ -57,7 +59,7 @@ def torture_system(context: click.Context) -> int:
     find.load(
         find.named(context.params["system"], context.params["settings"])
     )  # a mistake in the file would fail both parts
-    return _run_and_show(parts, f"{_program()} run --summary {shlex.join(as_words(options))}")
+    return _run_and_show(parts, f"{program()} run --summary {shlex.join(as_words(options))}")
 
 
 def _run_and_show(parts: Sequence[Part], repeat: str) -> int:
@@ -66,8 +68,10 @@ def _run_and_show(parts: Sequence[Part], repeat: str) -> int:
     for number in INTERRUPTS:  # only the result is left to print, and `timeout` sends its signal twice
         signal.signal(number, signal.SIG_IGN)
     page = _written_page(parts, outcomes, repeat)
+    for store in sorted({part.store for part in parts if part.store.is_dir()}):  # an inner index links to the outer one
+        index_store(store)  # each part has already warned if that fails
     DISPLAY.show(None)
-    for line in result_screen(outcomes, repeat, _program(), terminal_columns() or COLUMNS, page):
+    for line in result_screen(outcomes, repeat, program(), terminal_columns() or COLUMNS, page):
         print_styled(line.text, fg=line.colour, bold=line.bold or None)
     return worst_exit_code([outcome.exit_code for outcome in outcomes])
 
@@ -81,6 +85,7 @@ def _written_page(parts: Sequence[Part], outcomes: Sequence[Outcome], repeat: st
     except OSError as error:
         outcomes[index].warnings.insert(0, f"cannot write {store / PAGE}: {error.strerror}")
         with contextlib.suppress(OSError):
+            (store / RECORD).unlink(missing_ok=True)
             (store / PAGE).unlink()  # it would show the verdict of an earlier test
         return None
 
@@ -98,8 +103,7 @@ def run_parts(parts: Sequence[Part]) -> list[Outcome]:
             progress.step(f"{part.title}: {brief(outcome)}\n")
             if is_interrupted:
                 break
-            if part.aims_at_leader:
-                _add_leader_costs(outcome)
+            _add_costs(outcome, part)
     return outcomes + [Outcome(part.title, EXIT_INTERRUPTED, "skipped") for part in parts[len(outcomes) :]]
 
 
@@ -126,17 +130,23 @@ def _run_part(part: Part, progress: PartProgress) -> tuple[Outcome, bool]:
     return outcome, is_interrupted
 
 
-def _add_leader_costs(outcome: Outcome) -> None:
+def _add_costs(outcome: Outcome, part: Part) -> None:
     """Like a report, these figures cannot change the verdict, so an error is only a warning."""
     if outcome.run is None:
         return
     with deferred_interrupts():  # the import of pandas turns an interrupt into another error
         try:
             from reports.loading import load
+            from reports.pages.sections.outages import faults_around
 
-            outcome.leader_costs = leader_costs(load(outcome.run), RunResult(outcome.run).plan)
+            model = load(outcome.run)
+            if outages := model.availability.outages:
+                longest = max(outages, key=lambda outage: outage[1] - outage[0])
+                outcome.faults_of_outage = faults_around(model, longest)
+            if part.aims_at_leader:
+                outcome.leader_costs = leader_costs(model, RunResult(outcome.run).plan)
         except Exception as error:
-            outcome.warnings.append(f"the leader faults could not be measured: {type(error).__name__}: {error}")
+            outcome.warnings.append(f"the cost of the faults could not be measured: {type(error).__name__}: {error}")
 
 
 def _perform(part: Part, progress: PartProgress) -> RunResult | CampaignResult:
@@ -144,7 +154,13 @@ def _perform(part: Part, progress: PartProgress) -> RunResult | CampaignResult:
         options = dict(context.params)
         as_json = options.pop("as_json")
         options.pop("summary", None)
-        result = simulate.perform(progress, **options)[0] if part.is_simulated else run.perform(progress, **options)
+        result: RunResult | CampaignResult
+        if part.is_simulated:
+            result, _ = simulate.perform(progress, **options)
+            if options["explain"]:
+                explain_late_findings(result, progress)
+        else:
+            result = run.perform(progress, **options)
         if as_json:
             emit(run.json_summary(result, progress.warnings))
         return result
@@ -202,17 +218,6 @@ def _saved_traceback(part: Part, error: BaseException) -> Path | None:
         traceback.print_exception(error)
         return None
     return path
-
-
-def _program() -> str:
-    """Name the `torture` of this virtual environment by its path, unless the environment is active."""
-    own = Path(sys.executable).with_name("torture")
-    on_path = shutil.which("torture")
-    if not own.exists() or (on_path and own.samefile(on_path)):
-        return "torture"
-    with contextlib.suppress(ValueError):
-        own = own.relative_to(Path.cwd())
-    return shlex.quote(str(own))
 
 
 def _repeat_command(seed: int) -> str:

@@ -14,8 +14,9 @@ Otherwise it gets one of these warnings:
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
+
+import msgspec
 
 from harness.record.availability import without_weak_reads
 from harness.record.periods import Period
@@ -33,8 +34,7 @@ AFTERMATH_NS = 500 * MILLISECOND
 """The old leader's return can disturb the cluster too, so requests count for this long after the heal."""
 
 
-@dataclass(frozen=True)
-class Cost:
+class Cost(msgspec.Struct, frozen=True, tag=True):
     """The figures cover the requests that were waiting when the fault began, or became due until shortly after its end."""
 
     node: str
@@ -50,8 +50,7 @@ class Cost:
     recovery_ns: int | None = None
 
 
-@dataclass(frozen=True)
-class Miss:
+class Miss(msgspec.Struct, frozen=True, tag=True):
     """Why a fault has no figures."""
 
     label: str

@@ -8,9 +8,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from harness.findings.finding import kept_for
 from harness.make_torture.leader_costs import Cost, Miss
+from harness.record.explanation import read_explanation, run_to_explain
 from harness.record.log_warnings import LogWarnings
-from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, EXIT_USAGE, Verdict
+from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, EXIT_USAGE, Verdict, leading_violation
 from harness.record.safety import is_safety_rule
 from harness.record.situations import SituationLine
 from harness.record.store import LATEST
@@ -29,6 +31,7 @@ INCONCLUSIVE = EXIT_CODES[Verdict.INCONCLUSIVE]
 ERROR = EXIT_CODES[Verdict.ERROR]
 _VALUE_ORIGIN = " came from "
 """In an explanation, these words lead to the source line that made a wrong value."""
+_DISAGREEMENT = "agreement/two-values"
 _WORST_FIRST = (FAILED, EXIT_INTERRUPTED, ERROR, EXIT_USAGE, INCONCLUSIVE)
 
 
@@ -69,6 +72,14 @@ class Outcome:
     """See ``Caveats`` for these."""
     is_unsafe: bool = False
     """Whether its ``sentence`` is about a violation of safety."""
+    disagreed: bool = False
+    """Whether two learners have learned different values."""
+    failure: Path | None = None
+    """The run that ``sentence`` is about."""
+    faults_of_failure: str = ""
+    faults_of_outage: str = ""
+    """Those of the longest outage."""
+    mutant: str | None = None
 
 
 def worst_exit_code(codes: Sequence[int]) -> int:
@@ -103,6 +114,7 @@ def outcome_of_run(title: str, run: RunResult) -> Outcome:
         report=_report_in(run.directory),
         warnings=[*_excuse_warnings(results), *_log_warnings(results.fault_model, results.warnings)],
         run=run.directory,
+        mutant=results.mutant,
     )
     agreement = next((check for check in results.checks if check.name == "agreement"), None)
     if agreement is not None and agreement.verdict is Verdict.PASS:
@@ -115,7 +127,9 @@ def outcome_of_run(title: str, run: RunResult) -> Outcome:
         outcome.broken = _broken_rules(rules)
         if agreement is not None and agreement.violations:
             outcome.broken = f"the learners disagreed; it broke {count(len(set(rules)), 'rule')}"
-        outcome.cause = _cause(run.explanation)
+        outcome.disagreed = _DISAGREEMENT in rules
+        outcome.failure = run.directory
+        add_evidence(outcome)
         outcome.commands = [_replay(run.directory), failure.next_command(results, run.directory)]
     elif results.verdict is not Verdict.PASS:
         outcome.commands = [results.reproduce]
@@ -132,6 +146,7 @@ def outcome_of_campaign(title: str, campaign: CampaignResult) -> Outcome:
         campaign.exit_code,
         sentence=campaign.sentence,
         runs=campaign.runs,
+        mutant=campaign.mutant,
         fault_model=campaign.fault_model,
         report=_report_in(Path(campaign.directory)),
         warnings=[*_excuse_warnings(campaign), *(f"not deterministic: {text}" for text in campaign.mismatches)],
@@ -151,6 +166,8 @@ def outcome_of_campaign(title: str, campaign: CampaignResult) -> Outcome:
     if campaign.failures:
         rules = _broken_rules(violation.rule for violation in campaign.violations)
         outcome.broken = f"{count(campaign.failures, 'run')} {rules}"
+        broken = {violation.rule for violation in campaign.violations}
+        outcome.disagreed = _DISAGREEMENT in broken.union(*(finding.other_rules for finding in campaign.findings))
     else:
         outcome.agreed = campaign.slots or None
 
@@ -158,8 +175,9 @@ def outcome_of_campaign(title: str, campaign: CampaignResult) -> Outcome:
     if finding is not None:
         outcome.sentence = without_faults(finding.sentence)
         outcome.is_unsafe = is_safety_rule(finding.rule)
-        outcome.cause = _cause(finding.explanation)
         if finding.directory:
+            outcome.failure = Path(finding.directory)
+            add_evidence(outcome)
             outcome.commands = list(dict.fromkeys([_replay(Path(finding.directory)), finding.command]))
     elif campaign.undecided and campaign.verdict is Verdict.PASS:
         outcome.warnings.append(campaign.sentence)
@@ -168,6 +186,47 @@ def outcome_of_campaign(title: str, campaign: CampaignResult) -> Outcome:
         outcome.sentence += f"; seed {worst.first.seed}: {worst.first.sentence}"
         outcome.commands = [_replay(Path(worst.directory))]
     return outcome
+
+
+def add_evidence(outcome: Outcome) -> None:
+    """Take the cause and the faults from the failed run, or from its shrunk run if it has one by now.
+
+    A shrunk run has other times and values. So its violation then replaces the sentence, and all lines tell of one run.
+    """
+    from reports.loading import load
+    from reports.model import violation_time_ns
+    from reports.pages.sections.outages import faults_around
+    from reports.text.failure import statement
+
+    if outcome.failure is None or not (outcome.failure / "results.json").is_file():
+        return
+    model = load(run_to_explain(outcome.failure))
+    explanation = read_explanation(model.directory)
+    outcome.cause = _cause(explanation)
+    symptom = kept_for(outcome.failure) or explanation
+    violations = (one for check in model.checks for one in check.violations if symptom and one.rule == symptom.rule)
+    violation = next(violations, None) or leading_violation(model.checks)
+    if violation is None:
+        return
+    if model.shrink:
+        outcome.sentence = statement(violation)
+        outcome.faults_of_failure = model.shrink.summary
+    elif not model.steps:
+        time_ns = violation_time_ns(model, violation)
+        outcome.faults_of_failure = faults_around(model, (time_ns, time_ns))
+
+
+def agreement_in_words(outcomes: Sequence[Outcome]) -> str:
+    """Whether the learners agreed, over all parts."""
+    if disagreed := [outcome.title for outcome in outcomes if outcome.disagreed]:
+        return f"The learners disagreed ({', '.join(disagreed)})."
+    instances = sum(outcome.agreed or 0 for outcome in outcomes)
+    if not instances:
+        return "It is not known whether the learners agreed."
+    agreed = f"agreed on {count(instances, 'instance')}"
+    if unknown := [outcome.title for outcome in outcomes if not outcome.agreed]:
+        return f"Agreement is not established for: {', '.join(unknown)}. Elsewhere, the learners {agreed}."
+    return f"The learners {agreed}, and disagreed on none."
 
 
 def _broken_rules(rules: Iterable[str]) -> str:

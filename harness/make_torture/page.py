@@ -3,18 +3,26 @@
 import base64
 import contextlib
 import os
+import shlex
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import NamedTuple
 
+import msgspec
+
+from harness.files import write_atomically
 from harness.make_torture.leader_costs import AFTERMATH_NS
-from harness.make_torture.outcome import Outcome, leading_outcome
+from harness.make_torture.outcome import Outcome, add_evidence, agreement_in_words, leading_outcome
 from harness.make_torture.screen import STATUSES, brief, headline
 from harness.record.results import EXIT_CODES
+from harness.record.store import INDEX, store_of
+from harness.runs.checking import index_store
 from nemesis.faults import KINDS
 
 PAGE = "summary.html"
+RECORD = "summary.json"
+"""The page can be written again from this file. Its paths are relative to the store."""
 PLOTS = ("timeline", "latency", "availability")
 _VERDICTS = {code: verdict.value for verdict, code in EXIT_CODES.items()}
 
@@ -33,25 +41,69 @@ class _Section(NamedTuple):
     brief: str
     link: str | None
     plots: dict[str, _Plot]
+    draw_command: str
 
 
-def write_summary(store: Path, outcomes: Sequence[Outcome], repeat: str) -> Path:
+class _Record(msgspec.Struct):
+    """What the page shows. The store's index reads ``verdict`` and ``sentence``."""
+
+    verdict: str
+    sentence: str
+    outcomes: list[Outcome]
+    repeat: str
+    ended: str
+
+
+def write_summary(store: Path, outcomes: Sequence[Outcome], repeat: str, ended: str = "") -> Path:
     """Returns the page's path. Raises OSError if it cannot be written."""
     from reports.pages.templating import render, write_page
 
     store.mkdir(parents=True, exist_ok=True)
     sections = [_section(outcome, store) for outcome in outcomes]
+    leading = sections[outcomes.index(leading_outcome(outcomes))]
+    ended = ended or datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC")
     context = {
         "sections": sections,
-        "leading": sections[outcomes.index(leading_outcome(outcomes))],
+        "leading": leading,
         "headline": headline(outcomes),
+        "agreement": agreement_in_words(outcomes),
         "repeat": repeat,
-        "ended": datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC"),
+        "ended": ended,
         "meanings": {kind: _meaning(kind) for outcome in outcomes for kind in outcome.faults},
         "aftermath_ns": AFTERMATH_NS,
     }
-    write_page(store / PAGE, render("make_torture.html.j2", context, scripts=()))
+    write_page(store / PAGE, render("make_torture.html.j2", context, scripts=(), index_link=INDEX))
+    record = _Record(leading.verdict, headline(outcomes), list(outcomes), repeat, ended)
+    write_atomically(store / RECORD, msgspec.json.encode(record, enc_hook=lambda path: _link(path, store)))
     return store / PAGE
+
+
+def renew_summary(run: Path) -> list[str]:
+    """After a run has been explained, shrunk or drawn: write the summary again, if it shows the run. Returns warnings."""
+    own_store = store_of(run)
+    for store in (own_store, own_store / "..") if own_store else ():
+        record = _read_record(store.resolve())
+        if record and any(_shows(outcome, run) for outcome in record.outcomes):
+            try:
+                for outcome in record.outcomes:
+                    add_evidence(outcome)
+                write_summary(store, record.outcomes, record.repeat, record.ended)
+            except OSError as error:
+                return [f"cannot write {store / PAGE}: {error.strerror}"]
+            return index_store(store.resolve())
+    return []
+
+
+def _shows(outcome: Outcome, run: Path) -> bool:
+    return any(run.resolve().is_relative_to(shown) for shown in (outcome.failure, outcome.run) if shown)
+
+
+def _read_record(store: Path) -> _Record | None:
+    try:
+        content = (store / RECORD).read_bytes()
+        return msgspec.json.decode(content, type=_Record, dec_hook=lambda _type, link: (store / link).resolve())
+    except (OSError, msgspec.DecodeError):
+        return None
 
 
 def _section(outcome: Outcome, store: Path) -> _Section:
@@ -62,6 +114,7 @@ def _section(outcome: Outcome, store: Path) -> _Section:
         brief=brief(outcome),
         link=_link(outcome.report, store) if outcome.report else None,
         plots=_plots(outcome.run, store) if outcome.run else {},
+        draw_command=shlex.join(["torture", "report", os.path.relpath(outcome.run)]) if outcome.run else "",
     )
 
 

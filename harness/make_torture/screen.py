@@ -18,6 +18,7 @@ from harness.make_torture.leader_costs import LEADER_FAULTS, Cost, Miss
 from harness.make_torture.outcome import ERROR, FAILED, INCONCLUSIVE, PASSED, Outcome, leading_outcome
 from harness.record.outage_causes import LABELS
 from harness.record.results import EXIT_INTERRUPTED, EXIT_USAGE
+from harness.text.planted_bug import with_planted_bug
 from harness.text.times import span
 from reports.text.caveats import NEVER, situation_rows
 from reports.wording import count, printed, share, shown
@@ -75,6 +76,7 @@ def result_screen(
         "verdict": _verdict(leading, outcomes, columns),
         "never happened": _never_happened(outcomes[0], columns) if leading.exit_code == PASSED else [],
         "cause": [],
+        "faults of failure": [],
         "all warnings": _all_warnings(warnings, columns) if is_own_paxos else [],
         "warnings": [],
         "table": [Line(""), *_table(outcomes, columns), Line("")],
@@ -93,6 +95,7 @@ def result_screen(
     leader_table = _leader_table(outcomes)
     for name, lines in (
         ("cause", _paragraph("cause", leading.cause, columns, CAUSE_ROWS)),
+        ("faults of failure", _paragraph("under", leading.faults_of_failure, columns, PARAGRAPH_ROWS)),
         ("leader", leader_table),
         ("warnings", [] if is_own_paxos else _first_warning(warnings, columns)),
         ("assumed", assumed),
@@ -125,6 +128,11 @@ def brief(outcome: Outcome) -> str:
 
 def headline(outcomes: Sequence[Outcome]) -> str:
     """The result of all parts in one sentence."""
+    mutants = dict.fromkeys(outcome.mutant for outcome in outcomes if outcome.mutant)
+    return with_planted_bug(_result_in_words(outcomes), ", ".join(mutants))
+
+
+def _result_in_words(outcomes: Sequence[Outcome]) -> str:
     leading = leading_outcome(outcomes)
     if leading.exit_code == EXIT_INTERRUPTED:
         return "The test is incomplete. It had found no violation."

@@ -4,6 +4,7 @@ from collections import Counter
 from typing import Any
 
 from harness.record.excuses import BROKEN_DEPENDENCY, DATA_ELSEWHERE, UNCONFIRMED_IMAGE, WITHHELD, suspicion
+from harness.text.planted_bug import with_planted_bug
 
 RUNNING = "running"
 KILLED = "killed"
@@ -25,6 +26,10 @@ def campaign_verdict(campaign: Any) -> str:
 
 
 def campaign_sentence(campaign: Any) -> str:
+    return with_planted_bug(_outcome_in_words(campaign), campaign.mutant)
+
+
+def _outcome_in_words(campaign: Any) -> str:
     runs = "1 run" if campaign.runs == 1 else f"{campaign.runs:,} runs"
     words = {"ERROR": "ended in an error", "INCONCLUSIVE": "inconclusive"}
     others = "".join(f"; {group.count:,} {words[group.rule]}" for group in campaign.undecided)

@@ -86,10 +86,10 @@ def _node_events(run: RecordedRun, format_slot: Formatter) -> Iterator[Event]:
     for part in parts:
         for (name, _), rows in run.agent_events(part).items():
             for row in rows:
-                yield Event(row.time_ns, name, _step_text(row, format_slot), row, row.slot or None)
+                yield Event(row.time_ns, name, step_text(row, format_slot), row, row.slot or None)
 
 
-def _step_text(row: AgentEvent, format_slot: Formatter) -> str:
+def step_text(row: AgentEvent, format_slot: Formatter) -> str:
     is_message = row.kind == "message" and isinstance(row.extra, dict)
     text = "{name} {source} → {target} {fate}:".format_map(row.extra) if is_message else row.kind
     if row.ballot is not None:

@@ -3,6 +3,7 @@
 import datetime
 import os
 import platform
+import re
 import sys
 import tempfile
 from contextlib import closing, suppress
@@ -25,6 +26,9 @@ from harness.stored.plans import encode_recorded, load_plan, running_version
 from nemesis.plan import Plan
 
 LATEST = "latest"
+INDEX = "index.html"
+_INDEX_TITLE = b"<title>Runs in "
+_RUN_NAME = re.compile(r"\d{8}T\d{6}-.+")
 NETWORK = "network"
 """The name under which the trace records message deliveries and losses, in place of a node's name."""
 BLOCK_ROWS = 1024
@@ -43,6 +47,21 @@ def new_run_directory(store: Path, name: str, seed: int) -> Path:
                 directory.mkdir()
                 return directory
     raise UserError(f"{parent} already holds 1000 runs of this second and seed")
+
+
+def store_of(directory: Path) -> Path | None:
+    """The store that holds a run, campaign or profile, or a part of one. None if it has been moved out of its store."""
+    path = directory.resolve()
+    result = next((one for one in (path, *path.parents) if _RUN_NAME.fullmatch(one.name)), None)
+    return None if result is None else Path(os.path.relpath(result.parent.parent))
+
+
+def is_own_index(page: Path) -> bool:
+    """Whether the page exists, and is the index of a store rather than a file of the user's."""
+    try:
+        return _INDEX_TITLE in page.read_bytes()
+    except OSError:
+        return False
 
 
 def ensure_writable(directory: Path, option: str = "--store") -> None:

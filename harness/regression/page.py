@@ -67,7 +67,7 @@ def write_gate_page(directory: Path, result: GateResult, history: Sequence[Entry
         "date": _date,
         "size": (WIDTH, HEIGHT),
     }
-    write_page(directory / PAGE, render("gate.html.j2", context, scripts=()))
+    write_page(directory / PAGE, render("gate.html.j2", context, scripts=(), index_link="../index.html"))
     return directory / PAGE
 
 

@@ -13,6 +13,7 @@ from harness.regression.changed_lines import Line
 from harness.regression.survival import Situation, Survived
 from harness.regression.units import Unit
 from harness.text.lists import first_few, joined
+from harness.text.planted_bug import with_planted_bug
 from reports.statistics import RatioInterval
 from reports.wording import count
 
@@ -247,6 +248,8 @@ class GateResult(msgspec.Struct, frozen=True):
     """How the change has weakened the test of a user's system."""
     known: dict[str, int] = {}
     """The name of a known finding -> how many runs failed with it."""
+    mutant: str | None = None
+    """The bug that was planted in the head, if any."""
 
     @property
     def judged(self) -> list[tuple[Comparison, Sequence[str]]]:
@@ -350,6 +353,10 @@ class GateResult(msgspec.Struct, frozen=True):
     @property
     def sentence(self) -> str:
         """The result in one sentence, the most important reason first."""
+        return with_planted_bug(self._reason, self.mutant)
+
+    @property
+    def _reason(self) -> str:
         if self.broken:
             return self._broken_sentence
         if self.has_regression:

@@ -26,13 +26,12 @@ from harness.record.results import (
     write_results,
 )
 from harness.record.rows import RecordedRun
-from harness.record.store import read_environment
+from harness.record.store import INDEX, is_own_index, read_environment
 from harness.runs import early_end
 from harness.runs.disturbances import blames_full_disk
 from harness.stored.plans import load_plan
 from harness.trust import refusals, remember_admitted
 
-_INDEX_TITLE = b"<title>Runs in "
 PICTURES_VARIABLE = "TORTURE_PICTURES"
 """If this environment variable is 0, reports have no PNG files, which take most of the time to write one."""
 
@@ -197,10 +196,10 @@ def index_store(store: Path) -> list[str]:
     try:
         from reports.pages.index import write_index
 
-        page = store / "index.html"
-        if page.exists() and _INDEX_TITLE not in page.read_bytes():
+        page = store / INDEX
+        if page.exists() and not is_own_index(page):
             return [f"{page} was not replaced, because torture did not write it; choose another place with --store"]
         write_index(store)
     except Exception as error:
-        return [f"{store / 'index.html'} could not be written: {type(error).__name__}: {error}"]
+        return [f"{store / INDEX} could not be written: {type(error).__name__}: {error}"]
     return []

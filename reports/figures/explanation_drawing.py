@@ -4,6 +4,7 @@ A row is as high as its text, and grows when it is opened. So each row has its o
 for several rows is cut into a piece for each. Horizontal positions are percentages, so the lanes fit any screen.
 """
 
+import itertools
 import math
 import re
 from bisect import bisect_left, bisect_right
@@ -29,6 +30,7 @@ DISK_OFFSET = 0.36
 """The distance of a disk's lane from its node's, in columns."""
 LOST_GAP = 0.3
 """How far from its receiver a message ends that has not arrived, in columns."""
+LABEL_ROWS = 10
 PAUSE_NS = 100_000_000
 """A rule separates rows that are at least this far apart."""
 
@@ -85,6 +87,9 @@ class Band(NamedTuple):
 
     column: Column
     begins: bool
+    fault: Event
+    label: str
+    """The tag of the fault's row. It is repeated every ``LABEL_ROWS`` rows, and is empty in between."""
     lasts: bool = True
     """False if it is instant, or its end is not known."""
 
@@ -100,6 +105,8 @@ class Row:
     bands: list[Band] = field(default_factory=list)
     marks: list[float] = field(default_factory=list)
     """Its own mark, and those of the other nodes at which the same has happened."""
+    tag: str = ""
+    """For a fault that lasts: a short name, which also labels its bands."""
 
     @property
     def value(self) -> ValueEvent | None:
@@ -138,6 +145,7 @@ class Drawing:
             self.rows.append(
                 Row(event, frames, self._mark_x(event, event.node), event.time_ns - before.time_ns >= PAUSE_NS)
             )
+        self._fault_numbers = itertools.count(1)
         self._drawn_arrivals: set[int] = set()
         for position in range(len(self.rows)):
             self._draw(position)
@@ -192,10 +200,14 @@ class Drawing:
     def _draw_fault(self, position: int) -> None:
         first = self.rows[position]
         lasts = first.event.until_ns is not None and first.event.until_ns > first.event.time_ns
-        for column in filter(None, map(self._columns.get, first.event.nodes)):
-            first.bands.append(Band(column, begins=True, lasts=lasts))
-            for row in self._rows_during(position):
-                row.bands.append(Band(column, begins=False))
+        columns = list(filter(None, map(self._columns.get, first.event.nodes)))
+        if lasts and columns:
+            first.tag = f"F{next(self._fault_numbers)}"
+        for column in columns:
+            first.bands.append(Band(column, begins=True, fault=first.event, label=first.tag, lasts=lasts))
+            for distance, row in enumerate(self._rows_during(position), start=1):
+                label = "" if distance % LABEL_ROWS else first.tag
+                row.bands.append(Band(column, begins=False, fault=first.event, label=label))
 
     def _draw_sync(self, position: int, x: float) -> None:
         first = self.rows[position]

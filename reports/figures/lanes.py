@@ -1,6 +1,6 @@
 """The lanes of the timeline: each node with its terms as leader and its faults, then the events of the whole run."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
 
 import msgspec
@@ -8,7 +8,7 @@ import msgspec
 from harness.record.periods import Period, merged
 from harness.record.results import FaultResult
 from nemesis.plan import members
-from reports.model import RunModel, device, takes_down
+from reports.model import RunModel, device, takes_down, violation_time_ns
 from reports.paxos.leaders import traced_terms
 
 MAX_NODES = 50
@@ -151,7 +151,8 @@ def leader_lane(model: RunModel) -> Lane:
 def event_lanes(model: RunModel) -> list[Lane]:
     """Lanes to put below the nodes.
 
-    They show when no majority could communicate, each of the system's ``log_events`` that matched, and the violations.
+    They show when no majority could communicate, each of the system's ``log_events`` that matched, the harness's
+    verifications, and the violations.
     """
     periods = model.service_level.without_majority
     forced = (Bar(NO_FAULT, "no majority", "forced", (), begin, end, landed=True) for begin, end in periods)
@@ -161,10 +162,19 @@ def event_lanes(model: RunModel) -> list[Lane]:
         thinned = during[:: 1 + len(during) // MAX_MARKS]
         marks = (_mark(name, "event", (line.source,), line.time_ns) for line in thinned)
         lanes.append(Lane(name, "event", tuple(marks)))
-    violations = [violation for check in model.checks for violation in check.violations if violation.events]
-    marks = (_mark(violation.anomaly, "alarm", violation.agents, violation.time_ns) for violation in violations)
+    lanes.append(Lane("verification", "event", tuple(_verifications(model))))
+    violations = model.results.violations if model.results else []
+    marks = (_mark(one.anomaly or one.rule, "alarm", one.agents, violation_time_ns(model, one)) for one in violations)
     lanes.append(Lane("violation", "alarm", tuple(marks)))
     return [lane for lane in lanes if lane.bars]
+
+
+def _verifications(model: RunModel) -> Iterator[Bar]:
+    """The load stops while the harness verifies the system, so these explain gaps in the throughput."""
+    for step in model.results.verifications if model.results else ():
+        if step.begin_ns is not None:
+            end_ns = model.duration_ns if step.end_ns is None else step.end_ns
+            yield Bar(NO_FAULT, "verification", "event", (), step.begin_ns, end_ns, landed=True)
 
 
 def _mark(kind: str, category: str, targets: tuple[str, ...], time_ns: int) -> Bar:
@@ -173,13 +183,19 @@ def _mark(kind: str, category: str, targets: tuple[str, ...], time_ns: int) -> B
 
 
 def shaded(lanes: Iterable[Lane]) -> dict[str, list[tuple[int, int]]]:
-    """Fault category (process, link, disk, ...) -> the merged, sorted periods in which such a fault was active."""
-    periods: dict[str, list[tuple[int, int]]] = {}
+    """Fault category (process, link, disk, ...) -> the periods in which such a fault was active.
+
+    Only those of one kind are merged, so that a short fault shows on top of a long one of another kind.
+    """
+    periods: dict[tuple[str, str], list[Period]] = {}
     for lane in lanes:
         for bar in lane.bars:
             if bar.is_fault and bar.landed:
-                periods.setdefault(bar.device, []).append((bar.begin_ns, bar.end_ns))
-    return {category: merged(spans) for category, spans in sorted(periods.items())}
+                periods.setdefault((bar.device, bar.kind), []).append((bar.begin_ns, bar.end_ns))
+    by_category: dict[str, list[Period]] = {}
+    for (category, _), spans in sorted(periods.items()):
+        by_category.setdefault(category, []).extend(merged(spans))
+    return by_category
 
 
 def labelled_extent_ns(bar: Bar, duration_ns: int) -> tuple[float, float]:

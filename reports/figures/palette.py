@@ -13,6 +13,7 @@ SERIES_MARKERS = OUTCOME_MARKERS | {"read": "|", "unstarted": "_"}
 DEVICE_COLOURS = {
     "process": "#475569",
     "link": "#3a8fc4",
+    "partition": "#c2457e",
     "disk": "#a9793a",
     "clock": "#8566b8",
     "members": "#3f8f8a",

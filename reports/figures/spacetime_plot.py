@@ -66,7 +66,7 @@ def spacetime_png(model: RunModel) -> bytes | None:
 def drawing_png(model: RunModel, drawing: Drawing, sentences: Sequence[str]) -> bytes:
     lanes_width = min(MAX_LANES_WIDTH, drawing.width_px)
     text_x = MARGIN + lanes_width + TIME_WIDTH
-    texts = [_row_text(row.event, WIDTH - MARGIN - text_x) for row in drawing.rows]
+    texts = [_row_text(row, WIDTH - MARGIN - text_x) for row in drawing.rows]
     head = 10 + LETTER_WIDTH * max((len(ascii_shown(column.label)) for column in drawing.columns), default=0)
     tops = list(accumulate((ROW_PADDING + LINE_HEIGHT * len(lines) for lines in texts), initial=head))
     caption = [line for sentence in sentences[:MAX_CAPTION] for line in _wrapped(sentence, WIDTH - 2 * MARGIN)]
@@ -96,8 +96,9 @@ def _wrapped(text: str, width: float) -> list[str]:
     return textwrap.wrap(plain, int(width / LETTER_WIDTH), subsequent_indent="    ")
 
 
-def _row_text(event: Event, width: float) -> list[str]:
-    lines = _wrapped(f"{event.node} {event.text}".strip(), width)
+def _row_text(row: Row, width: float) -> list[str]:
+    event = row.event
+    lines = _wrapped(f"{row.tag or event.node} {event.text}".strip(), width)
     return lines + _wrapped(f"<- {broken_rule(event)}", width) if event.breaks else lines
 
 
@@ -124,6 +125,8 @@ class _Strip:
             right = self._x(band.column.left + band.column.width)
             top = self._ys["mark" if band.begins else "top"]
             self._shade(left, right, top, self._ys["bottom"] if band.lasts else top + 3, _FAULT, alpha=0.2)
+            if band.label:
+                self._panel.text(left + 1, self._ys["mark"], band.label, va="bottom", color=_FAULT, fontsize=7)
         for line in row.lines:
             self._draw_line(line)
         for x in row.marks:

@@ -46,6 +46,8 @@ def _properties(results: Results | None) -> dict[str, object]:
         "deployment": results.deployment,
         "reproduce": results.reproduce,
     }
+    if results.mutant:
+        facts["planted_bug"] = results.mutant
     return facts | {name: results.metrics[name] for name in FIGURES if results.metrics.get(name) is not None}
 
 

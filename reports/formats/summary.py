@@ -28,7 +28,7 @@ MAX_FAULTS = 60
 MAX_WARNINGS = 15
 MAX_ANNOTATIONS = 10
 """GitHub shows ten errors per step."""
-_SPECIAL = re.compile(r"([\\`*_{}\[\]()#+.!|<>~&$-])")
+_SPECIAL = re.compile(r"([\\`*_{}\[\]()#+.!<>~&$-])")
 _BACKTICKS = re.compile(r"`+")
 
 
@@ -263,14 +263,15 @@ def text(value: object, limit: int) -> str:
 
 
 def code(value: object, limit: int) -> str:
-    """Untrusted text as a code span, also inside a table."""
-    words = shown(value, limit).replace("|", "\\|") or " "
+    """Untrusted text as a code span."""
+    words = shown(value, limit) or " "
     fence = "`" * (max((len(run) for run in _BACKTICKS.findall(words)), default=0) + 1)
     pad = " " if words[0] in "` " or words[-1] in "` " else ""
     return f"{fence}{pad}{words}{pad}{fence}"
 
 
 def table(head: tuple[str, ...], rows: Sequence[tuple[str, ...]]) -> str:
-    """A Markdown table of cells that are Markdown already."""
+    """A Markdown table of cells that are Markdown already. Only here does a pipe need a backslash, even within code."""
     lines = [head, tuple("---" for _ in head), *rows]
-    return "\n".join("| " + " | ".join(line) + " |" for line in lines)
+    escaped = ([cell.replace("|", "\\|") for cell in line] for line in lines)
+    return "\n".join("| " + " | ".join(cells) + " |" for cells in escaped)

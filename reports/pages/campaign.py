@@ -1,5 +1,6 @@
 """The report of a campaign: what ran, what failed, and which coverage was never reached. The page works offline."""
 
+import shlex
 from dataclasses import dataclass
 from pathlib import Path, PurePath
 from typing import Any
@@ -24,7 +25,7 @@ from reports.formats.findings import current_explanation, description, missing_e
 from reports.pages.sections import line_coverage
 from reports.pages.sections.fault_table import table_view
 from reports.pages.sections.sites import reached
-from reports.pages.templating import render, write_page
+from reports.pages.templating import link_to_index, render, write_page
 from reports.text.caveats import caveats_of
 
 MAX_CLUSTERS = 200
@@ -103,6 +104,7 @@ class Campaign(msgspec.Struct, frozen=True):
     situation_counts: dict[str, int] = {}
     digest: str = ""
     scope: Scope | None = None
+    mutant: str | None = None
 
     @property
     def verdict(self) -> str:
@@ -123,6 +125,8 @@ class ClusterRow:
     """The run directory of the cluster's first failure, relative to the campaign directory."""
     report: bool
     shrunk: bool
+    command: str
+    """What to run next; "" if it has been shrunk, or has broken no rule."""
 
 
 @dataclass(frozen=True)
@@ -184,7 +188,7 @@ def write_campaign_page(directory: Path) -> Path:
     }
     write_summaries(directory, campaign)
     path = directory / "report.html"
-    write_page(path, render("campaign.html.j2", context, scripts=("report.js",)))
+    write_page(path, render("campaign.html.j2", context, scripts=("report.js",), index_link=link_to_index(directory)))
     return path
 
 
@@ -203,7 +207,9 @@ def _cluster_row(directory: Path, campaign: Campaign, cluster: Cluster) -> Clust
     folder = PurePath(cluster.directory).name
     report, shrunk = ((directory / folder / part / "report.html").is_file() for part in ("", "shrunk"))
     share = cluster.count / max(1, campaign.runs)
-    return ClusterRow(cluster.rule, cluster.count, share, cluster.first, folder, report, shrunk)
+    verb = "replay" if cluster.rule.startswith("harness/") else "shrink"
+    command = shlex.join(["torture", verb, str(directory / folder)]) if "/" in cluster.rule and not shrunk else ""
+    return ClusterRow(cluster.rule, cluster.count, share, cluster.first, folder, report, shrunk, command)
 
 
 def _most_used_first(strategy: Strategy) -> tuple[int, str]:

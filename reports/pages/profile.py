@@ -8,7 +8,7 @@ from pathlib import Path
 from harness.files import write_atomically
 from harness.record.profile import CellRun, Profile, verdict_of
 from reports.figures.profile_plot import profile_png
-from reports.pages.templating import render, write_page
+from reports.pages.templating import link_to_index, render, write_page
 from reports.text import profile_text
 
 PICTURE = "profile.png"
@@ -36,4 +36,7 @@ def write_profile_page(directory: Path, profiles: Sequence[Profile]) -> None:
         "link": link,
         "report_link": report_link,
     }
-    write_page(directory / PAGE, render("profile.html.j2", context, scripts=("report.js",)))
+    write_page(
+        directory / PAGE,
+        render("profile.html.j2", context, scripts=("report.js",), index_link=link_to_index(directory)),
+    )

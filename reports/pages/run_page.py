@@ -7,6 +7,7 @@ Rules
 """
 
 import base64
+import shlex
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -32,7 +33,7 @@ from reports.pages.sections.operations import OperationDiagram, operation_diagra
 from reports.pages.sections.outages import outages
 from reports.pages.sections.tables import coverage, environment_rows, fault_rows, file_rows
 from reports.pages.sections.timeline import sample, timeline_data
-from reports.pages.templating import render
+from reports.pages.templating import link_to_index, render
 from reports.paxos.agreement import log_grids, slots
 from reports.paxos.diagram import diagram
 from reports.paxos.leaders import leaders
@@ -129,7 +130,8 @@ def report_html(
         "reproduce": reproduce(model),
         "warnings": all_warnings,
     }
-    return render("report.html.j2", context, scripts=("uPlot.iife.min.js", "report.js"), data=data)
+    scripts = ("uPlot.iife.min.js", "report.js")
+    return render("report.html.j2", context, scripts=scripts, data=data, index_link=link_to_index(model.directory))
 
 
 def _data_uri(png: Path) -> str:
@@ -287,7 +289,7 @@ def reproduce(model: RunModel) -> dict[str, str]:
     faults = model.plan.get("faults")
     size = _steps(faults) if isinstance(faults, list) else "no plan was recorded"
     return {
-        "command": model.results.reproduce if model.results else f"torture check {model.directory}",
+        "command": model.results.reproduce if model.results else shlex.join(["torture", "check", str(model.directory)]),
         "version": wording.shown(model.environment.get("version", "not recorded"), 60),
         "commit": wording.shown(model.environment["commit"], 60) if model.environment.get("commit") else "",
         "strategy": wording.shown(model.plan.get("strategy") or "not recorded", 60),

@@ -8,6 +8,7 @@
 import base64
 import hashlib
 import json
+import os
 from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
@@ -18,7 +19,9 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markupsafe import Markup, escape
 
 from harness.files import cache_directory, write_atomically
+from harness.record.store import INDEX, store_of
 from harness.text.lists import joined
+from harness.text.program import runnable
 from harness.text.times import exact_instant, instant, span
 from reports import wording
 from reports.figures.palette import VERDICT_SIGNS, VERDICT_WORDS
@@ -31,7 +34,9 @@ from reports.text.explanation import INEXACT, broken_rule, event_lines, lead_sen
 HERE = Path(__file__).parent
 
 
-def render(template: str, context: dict[str, Any], *, scripts: Sequence[str], data: Any = None) -> str:
+def render(
+    template: str, context: dict[str, Any], *, scripts: Sequence[str], data: Any = None, index_link: str = ""
+) -> str:
     """Render a template with its style, scripts and data inlined.
 
     Its content-security policy allows nothing else.
@@ -44,7 +49,17 @@ def render(template: str, context: dict[str, Any], *, scripts: Sequence[str], da
     )
     licence = asset("uPlot.LICENSE") if "uPlot.iife.min.js" in scripts else ""
     inlined = {"style": style, "script": script, "data": None if data is None else json_for_page(data)}
-    return _environment().get_template(template).render(context | inlined, policy=policy, licence=licence)
+    return (
+        _environment()
+        .get_template(template)
+        .render(context | inlined, policy=policy, licence=licence, index_link=index_link)
+    )
+
+
+def link_to_index(directory: Path) -> str:
+    """From a page in this directory to the index of its store; "" if it is in no store."""
+    store = store_of(directory)
+    return "" if store is None else os.path.relpath(store / INDEX, directory.resolve())
 
 
 def json_for_page(data: Any) -> str:
@@ -87,6 +102,7 @@ def _environment() -> Environment:
         share=wording.share,
         joined=joined,
         href=quote,
+        runnable=runnable,
         with_code=with_code,
         printed=wording.printed,
         statement=failure.statement,

@@ -45,6 +45,7 @@
     };
     bar.hidden = false;
     bar.addEventListener("input", apply);
+    addEventListener("pageshow", () => setTimeout(apply));
     apply();
     const box = find(".scroll", figure);
     const evidence = find(".quoted:is(.is-log, .is-operation, .is-exit)", figure);
@@ -70,7 +71,7 @@
       const wanted = words.value.toLowerCase().split(/\s+/).filter(Boolean);
       let shown = 0;
       rows.forEach((row) => {
-        const text = row.textContent.toLowerCase();
+        const text = `${row.dataset.verdict} ${row.textContent}`.toLowerCase();
         const fits = wanted.every((word) => text.includes(word)) && (!verdict.value || row.dataset.verdict === verdict.value);
         row.hidden = !fits;
         shown += fits;
@@ -80,6 +81,8 @@
     find(".filters").hidden = false;
     words.addEventListener("input", apply);
     verdict.addEventListener("change", apply);
+    /* After Back, the browser restores the fields when the script has already run, and sends no input event. */
+    addEventListener("pageshow", () => setTimeout(apply));
     apply();
   }
 
@@ -122,7 +125,7 @@
     const readColours = () => {
       const style = getComputedStyle(document.documentElement);
       colours = Object.fromEntries(
-        ["card", "ink", "quiet", "line", "ok", "read", "unstarted", "info", "fail", "q50", "q95", "q99", "alarm", "process", "link", "disk", "clock", "members", "other"]
+        ["card", "ink", "quiet", "line", "ok", "read", "unstarted", "info", "fail", "q50", "q95", "q99", "alarm", "process", "link", "partition", "disk", "clock", "members", "other"]
           .map((name) => [name, style.getPropertyValue(`--${name}`).trim()]));
     };
 
@@ -284,11 +287,12 @@
       context.restore();
     }
 
-    /* A fault or a leadership is a bar with its name in it, or in the `room` after it; a log line or a violation is a stroke. */
+    /* A fault or a leadership is a bar with its name in it, or in the `room` after it; a log line is a stroke. */
     function drawBar(context, bar, [x, y, wide, high], room) {
       const ratio = devicePixelRatio || 1;
       const rect = [x, y, Math.max(2 * ratio, wide - ratio), high];
       if (bar.device === "forced") { hatched(context, rect, colours.ink); return; }
+      if (bar.device === "alarm") { drawAlarm(context, x, y + high / 2, high / 2); return; }
       const colour = { leader: leaderColour, event: colours.ink }[bar.device] || colours[bar.device];
       context.fillStyle = context.strokeStyle = colour;
       context.setLineDash(bar.landed ? [] : [3 * ratio, 2 * ratio]);
@@ -305,6 +309,16 @@
         context.fillStyle = colours.ink;
         context.fillText(bar.kind, x + wide + 2 * ratio, middle);
       }
+    }
+
+    function drawAlarm(context, x, y, radius) {
+      context.fillStyle = colours.alarm;
+      context.beginPath();
+      context.moveTo(x - radius, y);
+      context.lineTo(x, y - radius);
+      context.lineTo(x + radius, y);
+      context.lineTo(x, y + radius);
+      context.fill();
     }
 
     function fillLegends() {

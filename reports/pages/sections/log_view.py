@@ -1,5 +1,7 @@
 """The log lines of all nodes around a violation, merged with its operations, faults and leader changes.
 
+The built-in Paxos prints nothing, so the steps in its trace take the place of log lines.
+
 A chatty node can print thousands of lines in that time. The notable ones are kept first: those that the violation
 quotes, that match ``log_events``, that mention one of its values, or that are unlike most other lines. The remaining
 space goes to the lines closest in time to one of the violation's events.
@@ -10,10 +12,13 @@ from collections import Counter
 from dataclasses import dataclass
 
 from harness.record.log_lines import LogLine
+from harness.record.merged import step_text
 from harness.record.results import Violation
+from harness.record.store import NETWORK
 from harness.workloads.specified.calls import is_call
-from reports.model import RunModel
+from reports.model import ProtocolEvent, RunModel, run_time
 from reports.pages.sections.operations import operation_rows
+from reports.wording import value_text
 
 MAX_LINES = 400
 MAX_NOTABLE = 150
@@ -23,6 +28,22 @@ ROUTINE_THRESHOLD = 10
 """A line is routine if more than this many lines in the window start with the same words, ignoring numbers."""
 _NUMBERS = re.compile(r"[0-9a-f]*\d[0-9a-f]*")
 _SHAPE_WORDS = 8
+_ROUTINE_STEPS = frozenset(
+    {
+        "propose",
+        "accepted",
+        "chosen",
+        "applied",
+        "read",
+        "leased",
+        "checksum",
+        "told_vote",
+        "sync_begun",
+        "sync_ended",
+        "trial_recovery",
+    }
+)
+"""A healthy cluster takes these steps all the time."""
 
 
 @dataclass(frozen=True)
@@ -49,15 +70,20 @@ class LogView:
 
 def log_view(model: RunModel, violation: Violation) -> LogView | None:
     """None if the violation has no time, or the nodes printed nothing then."""
-    if not model.is_black_box or not violation.time_ns:
+    if not violation.time_ns:
         return None
-    times: list[int] = [violation.time_ns, *(event["time_ns"] for event in violation.events)]
+    times: list[int] = [run_time(model, violation.time_ns), *(event["time_ns"] for event in violation.events)]
     begin = min(times) - BEFORE_NS
     end = max(times) + AFTER_NS
-    lines = [line for line in model.logs.lines if begin <= line.time_ns <= end]
+    if model.is_black_box:
+        lines = [line for line in model.logs.lines if begin <= line.time_ns <= end]
+        weights = classify_lines(model, violation, lines)
+    else:
+        steps = [step for step in model.protocol if begin <= step.time_ns <= end and step.agent != NETWORK]
+        lines = [LogLine(step.time_ns, step.agent, step_text(step.event, value_text)) for step in steps]
+        weights = [_weight_of_step(step, violation) for step in steps]
     if not lines:
         return None
-    weights = classify_lines(model, violation, lines)
 
     def distance(index: int) -> int:
         return min(abs(lines[index].time_ns - time) for time in times)
@@ -75,6 +101,12 @@ def log_view(model: RunModel, violation: Violation) -> LogView | None:
     entries.sort(key=lambda entry: entry.time_ns)
     nodes = tuple(sorted({lines[index].source for index in kept}))
     return LogView(tuple(entries), nodes, begin, end, lines=len(kept), total=len(lines))
+
+
+def _weight_of_step(step: ProtocolEvent, violation: Violation) -> str:
+    if step.event.kind not in _ROUTINE_STEPS:
+        return "notable"
+    return "evidence" if step.event.slot == violation.slot else "routine"
 
 
 def classify_lines(model: RunModel, violation: Violation, lines: list[LogLine]) -> list[str]:

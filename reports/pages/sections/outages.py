@@ -69,12 +69,12 @@ def _row(model: RunModel, outage: Period) -> Row:
     phases = model.service_level.phases(outage)
     longest = sorted(phases, key=lambda phase: phase.length_ns, reverse=True)[:MAX_PHASES_DRAWN]
     drawn = sorted(longest, key=lambda phase: phase.begin_ns)
-    return Row(begin_ns, end_ns - begin_ns, _faults(model, outage), drawn, _story(phases))
+    return Row(begin_ns, end_ns - begin_ns, faults_around(model, outage), drawn, _story(phases))
 
 
-def _faults(model: RunModel, outage: Period) -> str:
-    """The faults that were active in the outage, or else the last one before it."""
-    begin_ns, end_ns = outage
+def faults_around(model: RunModel, period: Period) -> str:
+    """The faults that were active in the period, or else the last one before it."""
+    begin_ns, end_ns = period
     if active := model.fault_spans(begin_ns, end_ns):
         names = [fault_name(span.fault) for span in active[:MAX_FAULTS]]
         return "; ".join(names) + (f"; and {len(active) - len(names)} more" if len(active) > len(names) else "")

@@ -38,6 +38,9 @@ PURPOSES = {
     "shrink.json": "the plan that this one was shrunk from, and how",
     "shrunk.json": "the smallest plan that still fails",
     "test_shrunk.py": "a pytest test that fails until the bug is fixed",
+    "explanation.json": "the events that the failure depends on",
+    "reruns.json": "what happened when the plan ran again without each fault",
+    "symptom.json": "the finding for which a campaign has kept this run",
     "annotations.txt": "violations as annotations, for build servers",
 }
 FOLDERS = {
@@ -47,6 +50,7 @@ FOLDERS = {
     "trace": "each node's other steps or its messages (size-limited)",
     "logs": "what each process printed",
     "data": "the nodes' disks at the end of the run",
+    "assertions": "the assertions that the nodes reported",
     "shrunk": "a run of the shrunk plan, with its own report",
 }
 
@@ -225,28 +229,38 @@ def _flat(data: dict[str, Any], prefix: str = "") -> list[tuple[str, str]]:
             rows += _flat(value, f"{label}.")
         elif isinstance(value, int | float) and not isinstance(value, bool):
             rows.append((label, f"{value:,}"))
-        else:
+        elif value != "":
             text = value if isinstance(value, str) else json.dumps(value, default=repr)
             rows.append((label, shown(text, 200)))
     return rows
 
 
-def file_rows(model: RunModel) -> list[tuple[str, str, str]]:
-    """(path, size, what it is for) of everything in the run directory; a folder gets one row."""
-    purposes = PURPOSES | (dict(model.results.files) if model.results else {})
+class FileRow(NamedTuple):
+    name: str
+    size: str
+    purpose: str
+    is_linked: bool = True
+
+
+def file_rows(model: RunModel) -> list[FileRow]:
+    """Everything in the run directory. A folder gets one row, unless it has no content."""
+    purposes = PURPOSES | FOLDERS | (dict(model.results.files) if model.results else {})
     rows = []
     for path in sorted(model.directory.iterdir()):
         name = path.name
-        if path.is_dir():
-            inside = [item for item in path.rglob("*") if item.is_file()]
-            total_bytes = sum(item.stat().st_size for item in inside)
-            sizes = f"{count(len(inside), 'file')}, {_size(total_bytes)}"
-            rows.append((f"{name}/", sizes, purposes.get(name, FOLDERS.get(name, ""))))
-        elif not name.endswith(".tmp") and name != PAGE_STYLE:
+        purpose = purposes.get(name, "")
+        if name.startswith(".") or name.endswith(".tmp") or name == PAGE_STYLE:
+            continue
+        if not path.is_dir():
             size = 0 if name in OWN_OUTPUT else path.stat().st_size
-            rows.append((name, _size(size) if size else "", purposes.get(name, "")))
+            rows.append(FileRow(name, _size(size) if size else "", purpose))
+            continue
+        sizes = [item.stat().st_size for item in path.rglob("*") if item.is_file()]
+        if any(sizes):
+            is_linked = name != "data"  # the disks are large, so copies of a run leave them out
+            rows.append(FileRow(f"{name}/", f"{count(len(sizes), 'file')}, {_size(sum(sizes))}", purpose, is_linked))
     if not (model.directory / "report.html").exists():
-        rows.append(("report.html", "", purposes["report.html"]))
+        rows.append(FileRow("report.html", "", purposes["report.html"]))
     return sorted(rows)[:MAX_FILES]
 
 

@@ -148,7 +148,7 @@ def _bar_data(bar: Bar) -> dict[str, Any]:
     begin = bar.begin_ns // 1000
     end = bar.end_ns // 1000
     targets = joined([shown(name, 16) for name in bar.targets[:8]])
-    names = {"kind": shown(bar.kind, 24), "device": bar.device, "targets": targets}
+    names = {"kind": shown(bar.kind, 60), "device": bar.device, "targets": targets}
     return {"fault": bar.fault, "begin": begin, "end": end, "landed": bar.landed} | names
 
 

@@ -16,10 +16,10 @@ from tests.harness.regression.test_gate import kills
 
 SLOW = """
 from paxos_impl.mutants.registry import mutant
-from paxos_impl.proposer import Proposer
+from paxos_impl.proposing.election import Election
 
 @mutant("SLOW", "waits twice as long for a leader", rule="election timeout", breaks="L")
-class SlowElection(Proposer):
+class SlowElection(Election):
     def election_wait_ns(self):
         return 2 * super().election_wait_ns()
 """

@@ -7,10 +7,14 @@ from pathlib import Path
 
 import pytest
 
+from harness.campaigns.explainer import Explainer
+from harness.cli import main
 from harness.errors import UserError
 from harness.make_torture import driver
-from harness.make_torture.outcome import Outcome
+from harness.make_torture.outcome import Outcome, add_evidence
+from harness.make_torture.page import write_summary
 from harness.make_torture.parts import configured_parts
+from reports.pages.templating import with_code
 from tests.screen import Screen
 
 ORDERS = "--runs 3 --jobs 1"
@@ -107,7 +111,31 @@ def test_failure_shows_at_once_and_outlasts_an_interrupt(tmp_path):
         screen.type("\x03")
         assert screen.finish() == 1
     assert screen.text == screen.visible
-    assert screen.text.removeprefix("^C").startswith("✘ FAIL  message orders: ")
+    assert screen.text.removeprefix("^C").startswith("✘ FAIL  With the planted bug P01: message orders: ")
     replay = next(line for line in screen.unwrapped.splitlines() if line.startswith("replay"))
     assert (tmp_path / replay.split()[-1] / "plan.json").is_file()
     assert "<h1>FAIL</h1>" in (tmp_path / "store/summary.html").read_text()
+
+
+@pytest.mark.slow
+@pytest.mark.sampled
+@pytest.mark.parametrize("option", ["", "--no-explain"])
+def test_failure_that_the_search_left_unexplained_reaches_every_page(option, tmp_path, monkeypatch):
+    """The summary explains it at once. With --no-explain, a later `torture explain` does."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("TORTURE_PICTURES", "0")
+    monkeypatch.setattr(Explainer, "jobs", lambda *_: iter(()))  # as if the time were up
+    orders = f"--mutant P01 --runs 2000 --jobs 1 --fail-fast --shrink-for 0 {option}"
+    parts = configured_parts(1, words(orders=orders))[:1]
+    (outcome,) = driver.run_parts(parts)
+    summary = write_summary(Path("store"), [outcome], "make torture")
+    assert bool(outcome.cause) == (not option)
+    if option:
+        with pytest.raises(SystemExit):
+            main(["explain", str(outcome.failure)])
+
+    add_evidence(outcome)
+    assert outcome.cause
+    assert str(with_code(outcome.cause)) in summary.read_text()
+    assert f"explain {outcome.failure}<" not in (outcome.failure.parent / "report.html").read_text()
+    assert 'id="cause"' in (outcome.failure / "report.html").read_text()

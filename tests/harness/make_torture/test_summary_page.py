@@ -9,6 +9,7 @@ import pytest
 from PIL import Image
 from PIL.PngImagePlugin import PngInfo
 
+from harness.make_torture.outcome import Outcome
 from harness.make_torture.page import write_summary
 from harness.make_torture.screen import STATUSES
 from reports.figures.picture_header import HEADER_ROWS
@@ -46,7 +47,25 @@ def test_page_holds_the_plots_and_its_links_outlast_the_next_run(tmp_path):
     latest.unlink()
 
     links = re.findall(r'<a href="([^"#]+)', page)
-    assert {(tmp_path / "store" / unquote(link)).resolve() for link in links} == {run / "report.html"}
+    assert {(tmp_path / "store" / unquote(link)).resolve() for link in links} == {
+        run / "report.html",
+        tmp_path / "store" / "index.html",
+    }
     pictures = re.findall(r'data:image/png;base64,([^"]+)', page)
     sizes = [Image.open(io.BytesIO(base64.b64decode(picture))).size for picture in pictures]
     assert sizes == [(1, 6), (2, 6), (3, 6)], "the timeline comes first, and no picture repeats the verdict"
+
+
+@pytest.mark.parametrize(
+    ("parts", "answer"),
+    [
+        ([{"agreed": 2}, {"agreed": 3}], "agreed on 5 instances, and disagreed on none"),
+        ([{"agreed": 2}, {}], "not established for: part 1. Elsewhere, the learners agreed on 2 instances"),
+        ([{"agreed": 2}, {"disagreed": True}], "disagreed (part 1)"),
+        ([{}], "not known"),
+    ],
+)
+def test_page_says_whether_the_learners_agreed(parts, answer, tmp_path):
+    outcomes = [Outcome(f"part {number}", 0, **fields) for number, fields in enumerate(parts)]
+    header, _, _ = write_summary(tmp_path, outcomes, "make torture").read_text().partition("</header>")
+    assert answer in header

@@ -315,3 +315,24 @@ def test_page_keeps_style_and_plots_under_the_jenkins_security_policy(browser: A
             assert browser.run(shown) == [True] * 3
         finally:
             server.shutdown()
+
+
+def test_filter_of_the_index_finds_failures_and_survives_back(browser: Any, make_run: MakeRun) -> None:
+    runs = [make_run(story, operations=40) for story in ("pass", "agreement")]
+    render_run(runs[1], with_pictures=False)
+    shown = (
+        "[...document.querySelectorAll('#runs tbody tr')].filter(row => !row.hidden).map(row => row.dataset.verdict)"
+    )
+    browser.open(write_index(runs[0].parent.parent), width=400)
+    assert browser.run("document.querySelector('#runs td.wide').getBoundingClientRect().right") <= 400
+    browser.run("document.querySelector('#words').focus()")
+    for letter in "fail":
+        browser.press(letter)
+    assert browser.run(shown) == ["FAIL"]
+    browser.run("addEventListener('unload', () => {})")  # so that Back loads the page anew, as for a file
+    browser.open(runs[1] / "report.html", width=400)
+    boxes = "[...document.querySelectorAll('.slots .box')].map(box => box.getBoundingClientRect().left)"
+    assert 0 < max(browser.run(boxes)) < 400
+    browser.back()
+    assert browser.run("document.querySelector('#words').value") == "fail"
+    assert browser.run(shown) == ["FAIL"]

@@ -9,11 +9,12 @@ from xml.etree import ElementTree as ET
 
 import msgspec
 import pytest
+from markdown_it import MarkdownIt
 
 from harness.record.results import Verdict, read_results, write_results
 from reports.formats.junit import junit_xml
 from reports.formats.schema import TARGET, results_schema
-from reports.formats.summary import MAX_BYTES, code, github_annotations, markdown, text
+from reports.formats.summary import MAX_BYTES, code, github_annotations, markdown, table, text
 from reports.loading import load
 
 MakeRun = Callable[..., Path]
@@ -88,7 +89,9 @@ def test_summary_size_is_limited(make_run: MakeRun) -> None:
 def test_code_spans_escape_backticks_and_pipes() -> None:
     assert code("a`b", 20) == "``a`b``"
     assert code("`a", 20) == "`` `a ``"
-    assert code("a|b", 20) == "`a\\|b`"
+    cell = code("a|b", 20) + text("c|d", 20)
+    for document in (cell, table(("head",), [(cell,)])):
+        assert "<code>a|b</code>c|d" in MarkdownIt().enable("table").render(document)
     assert text("[x](y) @me", 40) == "\\[x\\]\\(y\\) @<!-- -->me"
 
 

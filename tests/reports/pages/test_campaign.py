@@ -14,8 +14,9 @@ from harness.record.search_files import SITES, write_json
 from nemesis.strategies.storm.memory import STEADY, Memory
 from nemesis.strategies.storm.table.counts import Context, Counts, Table
 from nemesis.triggers.single_call import Cell
+from reports.listing import entries
 from reports.pages.campaign import grid, read_campaign, situations, write_campaign_page
-from reports.pages.index import entries, write_index
+from reports.pages.index import write_index
 
 MakeCampaign = Callable[..., Path]
 
@@ -26,7 +27,7 @@ def test_failures_link_to_their_first_run_wherever_the_store_was_moved(
     html = write_campaign_page(make_campaign(tmp_path / "store" / "campaign" / "20260101T000000-1")).read_text()
     assert "Violation found" in html and "1 of 3 runs broke a rule." in html
     assert 'href="failure-vote-lost-2/report.html"' in html and "/somewhere/else" not in html
-    assert "torture shrink failure-vote-lost-2" in html
+    assert f"torture shrink {tmp_path}/store/campaign/20260101T000000-1/failure-vote-lost-2" in html
     assert "<script>document.title" not in html and "\u202e" not in html
 
 
@@ -84,7 +85,7 @@ def test_the_index_lists_campaigns_with_their_verdict(make_campaign: MakeCampaig
     directory = make_campaign(tmp_path / "store" / "campaign" / "20260101T000000-17")
     write_campaign_page(directory)
     (entry,) = entries(tmp_path / "store")
-    assert (entry.verdict, entry.link) == ("FAIL", "campaign/20260101T000000-17/report.html")
+    assert (entry.verdict, entry.directory) == ("FAIL", directory)
     assert entry.brief is not None and entry.brief.seed == 17
     assert "1 of 3 runs broke a rule: vote/lost" in write_index(tmp_path / "store").read_text()
     (directory / "campaign.json").write_text("{")

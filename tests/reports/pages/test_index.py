@@ -7,8 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from reports.listing import entries
 from reports.pages import index
-from reports.pages.index import entries, write_index
+from reports.pages.index import write_index
 
 MakeRun = Callable[..., Path]
 
@@ -18,15 +19,27 @@ def test_index_lists_runs_newest_first_and_skips_symlinks(make_run: MakeRun) -> 
     store = runs[0].parent.parent
     (store / "latest").symlink_to(runs[0])
     (store / "torture" / "20270101T000000Z-broken").mkdir()
+    (store / "torture" / "20270101T000000Z-broken" / "plan.json").write_text("{}")
     (runs[1] / "report.html").write_text("")
     found = entries(store)
     assert [entry.verdict for entry in found] == ["NONE", "PASS", "FAIL", "FAIL"]
-    assert found[3].link == f"torture/{runs[1].name}/report.html"
     html = write_index(store).read_text(encoding="utf-8")
+    assert f'href="torture/{runs[1].name}/report.html"' in html
     assert html.count("<tr data-verdict=") == 4
     assert "not checked" in html and "planted bug A01" in html
     assert "<script>document.title" not in html
     assert write_index(store).read_text(encoding="utf-8") == html
+
+
+def test_index_lists_the_runs_of_inner_stores_and_no_other_folder(make_run: MakeRun) -> None:
+    passed, failed = (make_run(story, operations=40) for story in ("pass", "agreement"))
+    store = passed.parent.parent
+    inner = store / "roles"
+    (inner / "torture").mkdir(parents=True)
+    moved = failed.rename(inner / "torture" / failed.name)
+    (store / "bisect" / "0123abcd").mkdir(parents=True)
+    write_index(inner)
+    assert {entry.directory: entry.verdict for entry in entries(store)} == {passed: "PASS", moved: "FAIL"}
 
 
 def test_index_limits_the_number_of_runs_and_says_so(make_run: MakeRun, monkeypatch: pytest.MonkeyPatch) -> None:

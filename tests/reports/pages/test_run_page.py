@@ -15,9 +15,12 @@ from msgspec.structs import replace
 
 from harness.checkers.verdict import quantiles
 from harness.text.times import span
+from reports.figures.lanes import timeline_lanes
 from reports.loading import load
+from reports.model import run_time
 from reports.pages import run_page
 from reports.pages.run_page import report_html
+from reports.pages.sections.log_view import log_view
 from reports.pages.sections.tables import coverage
 from reports.pages.templating import asset, json_for_page
 from reports.render import PICTURES, render_run
@@ -223,3 +226,15 @@ def test_coverage_lists_checks_as_the_released_tuples(make_run: MakeRun) -> None
     listed = [(name, verdict) for name, verdict, _summary, _about in coverage(model).checks]
     assert listed
     assert listed == [(check.name, "PASS") for check in model.checks]
+
+
+def test_failure_of_the_built_in_paxos_is_marked_and_shows_what_each_node_did(make_run: MakeRun) -> None:
+    model = load(make_run("agreement", operations=80))
+    assert model.results is not None
+    violations = model.results.violations
+    (marks,) = (lane.bars for lane in timeline_lanes(model) if lane.device == "alarm")
+    assert [mark.begin_ns for mark in marks] == [run_time(model, violation.time_ns) for violation in violations]
+    view = log_view(model, violations[0])
+    assert view is not None
+    learned = {entry.node for entry in view.entries if entry.weight == "evidence" and entry.text.startswith("chosen")}
+    assert learned >= set(violations[0].agents) > set()

@@ -92,11 +92,11 @@ def test_final_power_cut_is_drawn_but_not_counted_as_a_fault(make_run: MakeRun) 
     ]
 
 
-def test_overlapping_faults_are_merged_into_one_shaded_interval() -> None:
-    faults = [("drop", 0, 10), ("delay", 5, 20), ("drop", 30, 40)]
+def test_fault_is_shaded_on_top_of_a_longer_one_of_another_kind() -> None:
+    faults = [("delay", 0, 99), ("drop", 0, 10), ("drop", 5, 20), ("partition", 30, 40)]
     bars = [Bar(0, kind, device(kind), ("r0",), begin, end, landed=True) for kind, begin, end in faults]
     lanes = [Lane("r0", "faults", (bar,)) for bar in bars]
-    assert shaded(lanes) == {"link": [(0, 20), (30, 40)]}
+    assert shaded(lanes) == {"link": [(0, 99), (0, 20)], "partition": [(30, 40)]}
 
 
 def test_agreement_grid_shows_gaps_and_mismatches(make_run: MakeRun) -> None:
