@@ -37,6 +37,7 @@ UNCONFIRMED_GAP = "unconfirmed/gap"
 UNCONFIRMED_IMAGE = "unconfirmed/crash-image"
 UNDECLARED_REMOVAL = "outage/undeclared-removal"
 UNFINISHED_PROOF = "unconfirmed/no-order"
+AIDED_LEARNER = "state/needs-new-values"
 UNLEARNED_INSTANCE = "state/unlearned-instance"
 WITHHELD = "unconfirmed/violation"
 RULES = {
@@ -120,6 +121,11 @@ RULES = {
     "state/learner-behind": Rule(
         "a healthy learner that [stops logging values](../reference/checkers.md#agreement) before the final heal",
         "two learners were compared, and what it has logged agrees",
+        is_warning=True,
+    ),
+    AIDED_LEARNER: Rule(
+        "a learner that does not catch up while no values are submitted",
+        "a few new values are enough for it to begin",
         is_warning=True,
     ),
     UNLEARNED_INSTANCE: Rule(

@@ -31,6 +31,12 @@ HANDED_OVER = "instances finished while their first learner was away"
 WITHOUT = "instances decided without "
 """A node's name follows."""
 
+SKIPS = "skips of a learner"
+DISTURBED_SKIPS = "skips that a fault has disturbed"
+"""These two are present only with ``skips_instances``."""
+LAGS = (32, 128, 512)
+"""The lengths of the lags that a search tries, in instances."""
+
 SUSPICIOUS_IN_INCARNATION = "suspicious steps within one incarnation"
 SUSPICIOUS_ACROSS_RESTART = "suspicious steps across a restart"
 """These two are present only if they are above 0, since a correct program has none."""
@@ -54,7 +60,18 @@ _OF_LEARNERS = {
     DURING_ABSENCE: "a value was decided while an agent was away",
     HANDED_OVER: "an instance ended without its first learner",
 }
-_NAMES = frozenset({*_OF_VOTES, *_OF_LEARNERS, REPLACED_FILES})
+_OF_SNAPSHOTS = {
+    SKIPS: "a learner skipped instances, as after a snapshot",
+    DISTURBED_SKIPS: "a fault came while such a learner caught up",
+}
+
+
+def skips_after(lag: int) -> str:
+    """It only steers the search, and is present only if it is above 0."""
+    return f"skips after a lag of about {lag} instances"
+
+
+_NAMES = frozenset({*_OF_VOTES, *_OF_LEARNERS, *_OF_SNAPSHOTS, *map(skips_after, LAGS), REPLACED_FILES})
 
 Counts = Mapping[str, int]
 
@@ -86,12 +103,13 @@ def _listed(counts: Counts) -> list[str]:
     """The most telling group of which there are counts."""
     for names in ((*MISTAKES, VOTE_BELOW_PROMISE), _WIDER, _OF_LEARNERS):
         if listed := [name for name in names if name in counts]:
-            return listed
+            return listed + [name for name in _OF_SNAPSHOTS if name in counts]
     return []
 
 
 def _in_words(name: str) -> str:
-    return _OF_LEARNERS.get(name) or name.removeprefix("instances where ").removeprefix("instances with ")
+    words = (_OF_LEARNERS | _OF_SNAPSHOTS).get(name)
+    return words or name.removeprefix("instances where ").removeprefix("instances with ")
 
 
 def never_happened(
@@ -136,6 +154,10 @@ def _gaps(counts: Counts, scope: Scope) -> Iterator[str]:
         yield f"Some situations never happened, so a program could pass that {joined(mistakes, 'or')}."
     elif counts.get(AFTER_CHOICE) == 0:
         yield "No ballot followed a chosen value."
+    if counts.get(SKIPS) == 0:
+        yield f"No learner skipped instances, so no snapshot was tested; make one at least every {max(LAGS)} instances."
+    elif counts.get(DISTURBED_SKIPS) == 0:
+        yield "No fault came while a learner caught up from a snapshot."
 
 
 def _obstacles(counts: Counts, not_tried: Sequence[str], scope: Scope) -> Iterator[str]:

@@ -23,7 +23,8 @@ NEXT_LEARNER = "learned-again"
 DECIDED = "decided"
 REPLY = "reply"
 NEXT_ROUND = "reply-again"
-OF_MESSAGES = (REPLY, NEXT_ROUND)
+REPLY_AFTER_RETURN = "reply-after-return"
+OF_MESSAGES = (REPLY, NEXT_ROUND, REPLY_AFTER_RETURN)
 OF_BALLOTS = (PROMISE, PROMISE_QUORUM, VOTE, QUORUM)
 
 EVENTS: dict[str, str] = {
@@ -37,6 +38,7 @@ EVENTS: dict[str, str] = {
     DECIDED: "any instance is learned for the first time",
     REPLY: "an agent sends its first message since it has received one; it need not print anything",
     NEXT_ROUND: "several agents have replied to one sender, and one of them does so again, as at a ballot's first vote",
+    REPLY_AFTER_RETURN: f"like `{STEP}{REPLY}`, by an agent that an earlier stage had taken away, as while it catches up",
 }
 _NOUNS = {
     PROMISE: "first promise",
@@ -48,9 +50,11 @@ _NOUNS = {
     DECIDED: "decision",
     REPLY: "reply",
     NEXT_ROUND: "second reply",
+    REPLY_AFTER_RETURN: "reply after a return",
 }
 TARGETS: dict[str, str] = {
     "author": "the agent that took the step",
+    "sender": "the agent whose message the author had last received",
     "proposer": "the proposer of the step's ballot",
     "rivals": "the other nodes that take values",
     "voter": "one acceptor that has promised or voted in that ballot",

@@ -7,6 +7,8 @@ value if it has it as a word. All other entries, such as reads and changes of me
 import re
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.workloads.register import PADDING
@@ -26,14 +28,26 @@ def is_value(text: str) -> bool:
 
 
 def first_uses(case: Case) -> Iterator[tuple[str, Call]]:
-    """Each value of a change, with the first call that has sent it. Side loads count too."""
+    """Each value of a change, with the first call that has sent it. Side loads count too.
+
+    If that request was repeated at other nodes, the call has the best outcome of all attempts.
+    """
     seen: set[str] = set()
+    firsts: dict[str, Call] = {}
     for call in case.call_of.values():
         seen.update(values_in(call.key))
         for value in _values_of(call.value):
             if value not in seen and not case.is_read(call):
-                yield value, call
+                firsts[value] = call
+            elif (first := firsts.get(value)) and _is_better_attempt(call, first):
+                firsts[value] = replace(call, call_ns=first.call_ns)
             seen.add(value)
+    yield from firsts.items()
+
+
+def _is_better_attempt(call: Call, first: Call) -> bool:
+    is_same_request = (call.f, call.key, call.value) == (first.f, first.key, first.value)
+    return is_same_request and first.type != "ok" and call.type != "fail"
 
 
 def _values_of(argument: object) -> Iterator[str]:

@@ -9,7 +9,8 @@ Rules
   also learned in each period without faults that is longer than `recovery_s`.
 * progress/lost-request: a value that an agent has `received` is learned, unless that agent dies.
 * catch-up/learner-behind: each learner that was not killed for good learns the instances that others had learned when
-  the last fault ended, and a value that was submitted after it. Exit code 0 is no excuse.
+  the last fault ended, and a value that was submitted after it. Exit code 0 is no excuse. If it needs a few more values
+  for that, it gets a warning. It never gets a stream of them.
 * catch-up/gap: an instance is learned if a later one is, unless the program also leaves out numbers without a fault.
 """
 
@@ -48,7 +49,7 @@ from harness.consensus.checkers.quiet_periods import (
     earliest_verdict_ns,
 )
 from harness.consensus.system import CATCH_UP, GAPS, PROGRESS, probe_interval_s
-from harness.record.excuses import UNCONFIRMED_GAP, UNLEARNED_INSTANCE, Excuse
+from harness.record.excuses import AIDED_LEARNER, UNCONFIRMED_GAP, UNLEARNED_INSTANCE, Excuse
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.text.lists import joined
 from harness.text.times import instant, planned_span
@@ -58,6 +59,8 @@ from nemesis.plan import SECOND, Plan
 ABOUT_PROGRESS = "After the faults, and beside a dead minority, new values are learned."
 ABOUT_CATCH_UP = "After the faults, each learner learns what the others have learned, and a new value."
 TOO_COSTLY_NOTE = "recovery_too_costly"
+AIDED_NOTE = "still_behind"
+"""The learners that had not caught up in silence, when a few more values were submitted."""
 SKIPPED = ". It has learned later instances; if it may skip some, as after a snapshot, set skips_instances = True"
 GAP_RULE = "catch-up/gap"
 QUEUE_LOCK = "a process that is killed while it holds the lock of a Queue blocks the others"
@@ -98,6 +101,24 @@ class Liveness:
     def is_overdue(self, debt: Debt) -> bool:
         due_ns = max(debt.since_ns, self._first_probe_ns()) + self._case.plan.settle_ns
         return self._seen_ns() >= max(due_ns, earliest_verdict_ns(self._case, self._run.faults))
+
+    def has_waited(self, wait_ns: int) -> bool:
+        """Whether the faults have been over for so long, and none of their messages is still under way."""
+        return self._seen_ns() >= max(self._healed_ns + wait_ns, earliest_verdict_ns(self._case, self._run.faults))
+
+    def is_older(self, debt: Debt, age_ns: int) -> bool:
+        return self._seen_ns() >= debt.since_ns + age_ns
+
+    def old_debts(self) -> dict[str, Debt]:
+        """Each running learner that lacks instances from before the end of the faults."""
+        if self.why_not_demanded(CATCH_UP):
+            return {}
+        running = (one for one in self.expected_learners if self.record.learners[one] not in self._finished)
+        debts = {learner: self._old_instances(learner, self.expected_learners[learner]) for learner in running}
+        return {learner: debt for learner, debt in debts.items() if debt}
+
+    def late_values_learned(self) -> int:
+        return sum(request.learned_ns is not None for request in self.late_requests)
 
     def _first_probe_ns(self) -> int:
         """The recovery time counts from here, because an agent may notice what it lacks only from a new value."""
@@ -465,6 +486,8 @@ def _result(case: Case, liveness: Liveness, name: str, about: str, summary: str,
         return CheckResult(name, Verdict.PASS, why, about=about, coverage=Coverage(0, 0, coverage.unit, why=why))
     debts = liveness.debts(name)
     advice = f". If the program retries less often than every {planned_span(case.plan.settle_ns)}, raise recovery_s"
+    if name == CATCH_UP and case.notes(AIDED_NOTE):
+        advice = f". A few new values did not help it, and an idle cluster gets no more{advice}"
     if restarted := liveness.quorum_restarted():
         advice = (
             f". {joined(restarted)} have all restarted; if they recover from their peers, set max_down to how many may "
@@ -490,7 +513,18 @@ def _result(case: Case, liveness: Liveness, name: str, about: str, summary: str,
         return CheckResult(name, Verdict.INCONCLUSIVE, excuse.example, about=about, excused=(excuse,))
     has_gap = any(violation.rule == GAP_RULE for violation in violations)
     excused = liveness.gap_excuses() if name == CATCH_UP and not has_gap else []
+    if name == CATCH_UP and not violations:
+        excused += _aided_learners(case)
     return conclude(name, about, case, (), violations, summary, None, coverage, excused)
+
+
+def _aided_learners(case: Case) -> Iterator[Excuse]:
+    for row in case.notes(AIDED_NOTE):
+        text = (
+            f"{joined(row.evidence['learners'])} did not catch up until new values were submitted at "
+            f"{instant(row.time_ns - case.started_ns)}; in an idle cluster, such a learner may stay behind"
+        )
+        yield Excuse(AIDED_LEARNER, text)
 
 
 def _with_advice(liveness: Liveness, check: str, violations: Iterable[Violation], advice: str = "") -> list[Violation]:

@@ -16,6 +16,7 @@ from harness.consensus.checkers.mistake_opportunities import Electorate, Observe
 from harness.consensus.checkers.printed_record import ConsensusRecord, Step, record_of
 from harness.consensus.checkers.reached_states import reached_states
 from harness.consensus.checkers.replaced_files import count_replaced_files
+from harness.consensus.checkers.skips import count_skips
 from harness.consensus.checkers.step_order.best_evidence import uncertainty_in
 from harness.consensus.checkers.suspicious_steps import descents_in
 from harness.consensus.checkers.vote_requests import VoteRequests
@@ -40,7 +41,8 @@ def counts(case: Case) -> dict[str, dict[str, int]]:
         return {}
     record = record_of(case)
     election = _Election(case)
-    reached = _of_learners(record, absences(case), election)
+    faults = absences(case)
+    reached = _of_learners(record, faults, election) | count_skips(record, faults)
     if case.plan.pace and (replaced := count_replaced_files(case)):
         reached[situations.REPLACED_FILES] = replaced
     if not record.declared.accepted:

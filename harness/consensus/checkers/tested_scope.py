@@ -43,7 +43,8 @@ def scope_of(case: Case) -> Scope:
 
 
 def _service_counts(case: Case) -> dict[str, int]:
-    counts = {aimed_reads.IN_WORDS[moment]: reads for moment, reads in note(case, aimed_reads.NOTE).items()}
+    sent = note(case, aimed_reads.NOTE)
+    counts = {aimed_reads.IN_WORDS[aimed_reads.Moment(moment)]: reads for moment, reads in sent.items()}
     compared = (row for row in verifications(case) if len(row.evidence.get("digests", {}).get("digests", ())) > 1)
     counts["comparisons of digests"] = sum(1 for _ in compared)
     outcomes = (outcome for row in case.faults for outcome in row.evidence.get("outcomes", {}).values())

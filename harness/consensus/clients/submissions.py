@@ -2,8 +2,8 @@
 
 It records only what it has submitted. The learners' output shows later what became of each value. The harness sends
 these commands: ``prepare`` (call ``setup`` and ``ready``), ``start``, ``avoid NODE``, ``restarted NODE``, ``probe`` (go on
-with one value at a time), ``quiet`` (sleep until a value is due), ``act``, ``verify``, ``end_verify``, ``stop`` and
-``finish``.
+with one value at a time), ``probe N`` (only N such values), ``quiet`` (sleep until a value is due), ``act``,
+``verify``, ``end_verify``, ``stop`` and ``finish``.
 
 An *offer* is one call that gives a value to a node. Each has an ``invoke`` row, and a second row if the call raised. Only
 ``Refused`` says that the value was not taken. After any other error, even of the connection, it may have been.
@@ -163,6 +163,7 @@ class _Load:
         self._turns = count(plan.seed)
         self._probe_s = probe_interval_s(plan.workload)
         self._is_probing = False
+        self._probes_left = math.inf
         self._started_s = 0.0
         self.tick_s = TICK_S
         self.due_s = math.inf
@@ -172,8 +173,9 @@ class _Load:
         match command.split():
             case ["prepare"]:
                 threading.Thread(target=self._prepare, daemon=True).start()
-            case ["start" | "probe"] if load_hook(self._system):
-                self._is_probing = command == "probe"
+            case ["start" | "probe" as word, *most] if load_hook(self._system):
+                self._is_probing = word == "probe"
+                self._probes_left = int(most[0]) if most else math.inf
                 self._started_s = time.monotonic() if self._workload.slows_down else 0
                 self.due_s = time.monotonic() + TICK_S / 10
             case ["quiet"]:
@@ -226,7 +228,8 @@ class _Load:
         mean_s = self._probe_s if self._is_probing else self._workload.clients / self._workload.rate
         if self._workload.slows_down:
             mean_s = max(mean_s, self._workload.slows_down * (self.due_s - self._started_s))
-        self.due_s += mean_s * (0.5 + self._draw())
+        self._probes_left -= burst
+        self.due_s += mean_s * (0.5 + self._draw()) if self._probes_left else math.inf
 
     def _burst(self) -> int:
         if self._is_probing:

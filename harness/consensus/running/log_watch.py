@@ -74,6 +74,7 @@ class LogWatch:
         """The nodes that are down for good."""
         self.probing_ns = probing_ns(run.plan, len(client_nodes(self._system, self._cluster)))
         self._polled_grid = 0
+        self._has_noted_tcp = False
         self._calls_before_load = 0
         self._logs: Logs | None = None
         self.has_debts = False
@@ -180,8 +181,7 @@ class LogWatch:
     def await_learners(self, first_pause_ns: int = FIRST_POLL_NS) -> None:
         """Wait until the agents have made up for everything, or have had the time to."""
         run = self._run
-        if any(map(self._backend.listening, run.names)):
-            run.note(TCP_NOTE, (), {})
+        self.note_tcp()
         deadline = Deadline(self._backend, run.plan.settle_ns)
         waited_ns = 0
         affordable_ns = int(self._system.recovery_s * SECOND) + self.probing_ns
@@ -199,6 +199,11 @@ class LogWatch:
                 break
         if starvation := deadline.starvation():
             run.note("settled", (), starvation)
+
+    def note_tcp(self) -> None:
+        if not self._has_noted_tcp and any(map(self._backend.listening, self._run.names)):
+            self._has_noted_tcp = True
+            self._run.note(TCP_NOTE, (), {})
 
     def note_living_nodes(self) -> bool:
         """Returns whether there are any."""

@@ -20,7 +20,8 @@ from harness.paxos.meters.requests import Checked
 
 SEQUENCES = 40
 STEPS = 40
-NAMES = ("log-00000001", "log-00000002", "checkpoint-00000001", "checkpoint-00000001.tmp")
+NAMES = ("log-00000000", "history", "checkpoint-00000001", "checkpoint-00000001.tmp")
+"""A node takes these for its own, whatever they hold."""
 SIZES = (1, 100, 5000, 200_000)
 STEPS_SHOWN = 5
 

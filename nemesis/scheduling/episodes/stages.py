@@ -124,9 +124,15 @@ class Stages:
             is_away = self.is_away(step.party, active)
             own_events = self._ballots.add(step)
             self.on_step(step, own_events, self._ballots)
-            events = self._postpone(step, own_events, is_away)
+            events = self._postpone(step, own_events, is_away) + self._after_return(step)
             if events and self._episodes and not is_away:
                 yield step, self._in_episode(self._episodes[0], step, events)
+
+    def _after_return(self, step: PrintedStep) -> list[str]:
+        if step.kind != printed_steps.REPLIED or not step.senders or not self._episodes:
+            return []
+        has_left = self.is_away(step.party, self._episodes[0].faults)
+        return [printed_steps.REPLY_AFTER_RETURN] if has_left else []
 
     def is_away(self, party: Party, active: Collection[int]) -> bool:
         return any(party in self._away.get(index, ()) for index in active)

@@ -70,6 +70,8 @@ class StepTargets:
         ballots = self._ballots
         if word == "author":
             return [step.party]
+        if word == "sender":
+            return list(step.senders[:1])
         if word == "returning":
             return returning
         if word == "others":

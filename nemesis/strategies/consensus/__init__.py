@@ -6,6 +6,7 @@ Most runs play *episodes*. Each stops a few ballots of one instance, one after t
 * ``variations.py`` changes one choice of a chain at a time, such as who restarts.
 * ``chain_faults.py`` turns a chain into an episode, with ``stop_events.py`` and ``stage_faults.py``.
 * ``agenda.py`` chooses the chains of a run. It begins with ``aims.py``, and steers by ``states.py`` and ``../explored.py``.
+* ``absences.py`` has the episodes of the few runs in which a learner stays away for long.
 * ``circumstances.py`` varies the load and the links, independently of the chains.
 * ``sequence.py`` and ``search.py`` put these together for one ``run.py``, and ``operator_steps.py`` adds actions and digests.
 

@@ -11,6 +11,7 @@ from typing import NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
+from harness.record import situations
 from nemesis.draws import choice, stream
 from nemesis.faults import Fault
 from nemesis.faults.partition import HELD
@@ -18,6 +19,7 @@ from nemesis.plan import SECOND
 from nemesis.strategies.consensus.noise import Noise
 from nemesis.strategies.consensus.program import Program
 from nemesis.strategies.consensus.time_scale import TimeScale
+from nemesis.strategies.explored import Progress
 
 T = TypeVar("T")
 NoiseScenario = Callable[[Noise], Iterator[Fault]]
@@ -26,6 +28,8 @@ LIGHT = (0.6, 1.0)
 HEAVY = (1.6, 2.0)
 DENSE = (10.0, 20.0)
 NOISY = (0.4, 0.6)
+BRISK = (4.0, 6.0)
+IDLE = (0.05, 0.1)
 """In values per unit of time. A heavy load always has values in flight. Under a dense one, many pass a late message."""
 DENSE_VALUES = 120
 """A dense load ends after so many, since a program that decides one value at a time must work off the backlog."""
@@ -35,6 +39,8 @@ DENSE_LOAD = "dense load"
 NOISE_FACTORS = (1, 0.5, 1, 4, 0.5, 2, 0.1)
 """The scales of consecutive rounds of noise, as multiples of the measured one."""
 NOISE_PERIOD = 11
+THEME_PERIOD = 13
+IDLE_ABSENCE_NS = 130 * SECOND
 _LOADS = (LIGHT, LIGHT, HEAVY, DENSE, LIGHT, HEAVY, LIGHT)
 _CRASHES = (True, True, False)
 _FORMING = (False, False, True, False, False)
@@ -60,6 +66,18 @@ class Links(Enum):
 _LINKS = (Links.USUAL, Links.LOSSY, Links.DUPLICATING, Links.LOSSLESS)
 
 
+class Theme(Enum):
+    """What a run's episodes do."""
+
+    BALLOTS = "stopped ballots"
+    LAGS = "lags"
+    IDLE_ABSENCE = "a learner is away for minutes"
+
+
+_THEMES = {1: Theme.LAGS, 3: Theme.IDLE_ABSENCE, 4: Theme.LAGS, 8: Theme.LAGS}
+"""By the run's place in the period."""
+
+
 class Circumstances(NamedTuple):
     load: tuple[float, float] = LIGHT
     has_crashes: bool = True
@@ -70,6 +88,7 @@ class Circumstances(NamedTuple):
     noise: NoiseScenario | None = None
     """Timed faults instead of episodes."""
     noise_factor: float = 1
+    theme: Theme = Theme.BALLOTS
 
     @property
     def is_dense(self) -> bool:
@@ -118,6 +137,29 @@ def circumstances_of(program: Program, seed: int, *, is_first: bool = False) -> 
     )
     earlier, so_far = (runs * _noisy_runs(program) // NOISE_PERIOD for runs in (seed, seed + 1))
     return _with_noise(usual, program, earlier) if so_far > earlier else usual
+
+
+def with_theme(usual: Circumstances, program: Program, seed: int, progress: Progress) -> Circumstances:
+    """A few runs keep a learner away for long. They need a load that the harness sets, and others that go on."""
+    theme = _THEMES.get(seed % THEME_PERIOD)
+    can_lag = can_be_dense(program) and program.scale.pace.takeover_ns and not program.model.is_one_program
+    if not progress.runs or not can_lag:
+        return usual
+    if theme == Theme.LAGS and program.printed.skips_instances and lags_to_try(progress):
+        return Circumstances(BRISK, theme=theme)
+    if theme == Theme.IDLE_ABSENCE and theme.value not in progress.played:
+        return Circumstances(IDLE, theme=theme)
+    return usual
+
+
+def lag_name(instances: int) -> str:
+    return f"a learner lags by {instances} instances"
+
+
+def lags_to_try(progress: Progress) -> list[int]:
+    """The shortest lag after which a learner has skipped instances. Until there is one, two that were not tried yet."""
+    skipped = [lag for lag in situations.LAGS if progress.situations.get(situations.skips_after(lag))]
+    return skipped[:1] or [lag for lag in situations.LAGS if lag_name(lag) not in progress.played][:2]
 
 
 def _noisy_runs(program: Program) -> int:
@@ -174,6 +216,11 @@ def load_of(circumstances: Circumstances, scale: TimeScale, seed: int, runs: int
     """``runs``: how many the campaign has had."""
     rate = min(max_rate, scale.rate(choice(stream(f"{seed}/rate"), circumstances.load)))
     duration_ns = scale.duration_ns if seed else scale.first_run_ns
+    if circumstances.theme == Theme.IDLE_ABSENCE:
+        return Load(rate, 0, scale.duration_ns + IDLE_ABSENCE_NS)
+    if circumstances.theme == Theme.LAGS:  # no faster than a program that decides one value at a time
+        rate = min(rate, round(SECOND / (scale.pace.latency_ns + scale.flight_ns), 4))
+        return Load(rate, 0, scale.duration_ns + int(2 * max(situations.LAGS) / rate * SECOND))
     if not circumstances.is_dense:
         is_long = runs > 0 and circumstances.noise is None
         return Load(rate, 0, LONG_RUN_FACTOR * scale.duration_ns if is_long else duration_ns)

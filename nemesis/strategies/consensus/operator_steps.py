@@ -44,17 +44,17 @@ def with_operator_steps(run: Run, episodes: Sequence[Episode]) -> Iterator[list[
             faults.append(_action(run, name, target, beside=choice(draw, faults)))
             if name in operator.undone_by:
                 due = min(position + between(draw, *UNDO_AFTER_EPISODES), len(episodes) - 1)
-                undos[due] = _action(run, operator.undone_by[name], target, beside=_own_stage())
+                undos[due] = _action(run, operator.undone_by[name], target, beside=comparison_of_digests())
             if name in operator.undone_by or REMOVES_NODE.search(name):  # a second one might leave no quorum
                 actions = []
         yield faults
         if position in undos:
             yield [undos[position]]
         if _compares_digests(run, episode, draw):
-            yield [_own_stage()]
+            yield [comparison_of_digests()]
 
 
-def _own_stage() -> Fault:
+def comparison_of_digests() -> Fault:
     """A verification of all nodes, as an episode of its own."""
     return Fault(VERIFY, "all", trigger=DECIDED, duration_ns=0, stage=1, scenario=OPERATOR_STEP)
 

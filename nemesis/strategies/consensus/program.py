@@ -18,6 +18,7 @@ class Printed(NamedTuple):
     takes_values: bool = True
     """Otherwise it makes its own, at its own rate."""
     claims_progress: bool = True
+    skips_instances: bool = False
 
 
 class Operator(NamedTuple):

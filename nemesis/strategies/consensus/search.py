@@ -7,8 +7,9 @@ from msgspec.structs import replace
 from nemesis.draws import between, choice, stream
 from nemesis.faults import Fault
 from nemesis.faults.fault import LONGEST_NS
+from nemesis.strategies.consensus import absences
 from nemesis.strategies.consensus.chain_faults import episode_faults
-from nemesis.strategies.consensus.circumstances import Links
+from nemesis.strategies.consensus.circumstances import Links, Theme
 from nemesis.strategies.consensus.noise import Noise, on_links
 from nemesis.strategies.consensus.one_by_one import one_by_one
 from nemesis.strategies.consensus.operator_steps import Episode, with_operator_steps
@@ -54,7 +55,13 @@ def _while_forming(run: Run) -> Iterator[Fault]:
 def _episodes(run: Run) -> Iterator[Fault]:
     run = run._replace(program=run.circumstances.applied_to(run.program))
     draw = stream(f"{run.seed}/episodes")
+    if run.circumstances.theme == Theme.IDLE_ABSENCE:
+        yield from absences.idle_absence(run, draw)
+        return
     yield from _links(run)
+    if run.circumstances.theme == Theme.LAGS:
+        yield from absences.lags(run, draw)
+        return
     episodes = []
     for number, chain in enumerate(chains_of(run, draw), 1):
         skipped = between(draw, *DENSE_INSTANCES) if run.circumstances.is_dense else 0

@@ -18,6 +18,7 @@ TIMEOUT_UNITS = 10
 PATIENCE_UNITS = 14
 """Four takeovers, since an election may need several attempts."""
 LEAST_REACTION_NS = MILLISECOND // 2
+REACTIONS_PER_UNIT = 16
 SPREAD_REACTIONS = 6
 PATIENT_NS = 120 * SECOND
 """A program that has not reacted for so long is not merely slow."""
@@ -46,8 +47,11 @@ class TimeScale:
 
     @property
     def reaction_ns(self) -> int:
-        """Each message takes at least this long, so that a leader's own vote comes first."""
-        return max(LEAST_REACTION_NS, self.pace.reaction_ns)
+        """Each message takes at least this long, so that a leader's own vote comes first.
+
+        A longer measured reaction is the program's timer. Links that slow would make it miss its own timeouts.
+        """
+        return max(LEAST_REACTION_NS, min(self.pace.reaction_ns, self.unit_ns // REACTIONS_PER_UNIT))
 
     @property
     def spread_ns(self) -> int:

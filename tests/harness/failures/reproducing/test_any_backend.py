@@ -220,6 +220,7 @@ def test_an_interrupted_shrink_saves_the_best_plan_so_far(tmp_path: Path, monkey
         "test_shrunk.py",
         "shrunk",
         "shrink-checkpoint.json",
+        ".torture-written",
     }
 
 

@@ -1,0 +1,77 @@
+"""The episodes in which a learner stays away for long, instead of a ballot being stopped.
+
+A *lag* lasts for so many instances that the learner needs a snapshot. The transfer is then interrupted at one of the
+learner's first replies. No line shows that moment, so the episodes count up through the replies.
+An *idle absence* lasts for minutes, which cost little in virtual time, while hardly any values come.
+"""
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from nemesis.draws import Draw, between
+from nemesis.faults import Fault
+from nemesis.faults.partition import HELD, LOST
+from nemesis.strategies.consensus.circumstances import IDLE_ABSENCE_NS, Theme, lag_name, lags_to_try
+from nemesis.strategies.consensus.operator_steps import comparison_of_digests
+from nemesis.strategies.consensus.program import can_restart
+from nemesis.strategies.consensus.run import Run
+from nemesis.strategies.consensus.stage_faults import Stage, StageFaults, one_way
+from nemesis.strategies.consensus.stop_events import DECIDED, nth
+from nemesis.triggers.printed_steps import REPLY_AFTER_RETURN, STEP
+
+INSTANCES_IN_RUN = 400
+REPLIES = 4
+"""An election and a refused request may come before the transfer."""
+DOWN_SHARE = 0.6
+"""A node that was down has not raised its ballot, and gets no backlog of messages, so its transfer begins sooner."""
+RECEIVER_SHARE = 0.3
+OVERTAKING_INSTANCES = (3, 12)
+"""So many are decided before the old transfer arrives."""
+_RETURNED = STEP + REPLY_AFTER_RETURN
+
+
+def idle_absence(run: Run, draw: Draw) -> Iterator[Fault]:
+    for fault in StageFaults(run.program, draw).cut(DECIDED, "learners", "", LOST, IDLE_ABSENCE_NS):
+        yield replace(fault, until=None, episode=1, stage=1, scenario=Theme.IDLE_ABSENCE.value)
+
+
+def lags(run: Run, draw: Draw) -> Iterator[Fault]:
+    episodes: list[Stage] = []
+    for number, instances in enumerate(_lengths(run)):
+        reply = 1 + (run.progress.played.get(lag_name(instances), 0) + number) % REPLIES
+        stages = enumerate(_lag(run, instances, reply, draw), 1)
+        episodes.append([replace(one, stage=at, scenario=lag_name(instances)) for at, stage in stages for one in stage])
+        if run.program.operator.has_digest:
+            episodes.append([comparison_of_digests()])
+    for number, faults in enumerate(episodes, 1):
+        yield from (replace(fault, episode=number) for fault in faults)
+
+
+def _lengths(run: Run) -> list[int]:
+    *shorter, longest = lags_to_try(run.progress)
+    return shorter + [longest] * max(1, (INSTANCES_IN_RUN - sum(shorter)) // longest)
+
+
+def _lag(run: Run, instances: int, reply: int, draw: Draw) -> Iterator[Stage]:
+    program, scale = run.program, run.program.scale
+    faults = StageFaults(program, draw)
+    may_crash = can_restart(program.model) and program.model.restarting == tuple(program.model.nodes)
+    has_lagged = nth(instances, DECIDED)
+    limit_ns = scale.patience_ns + instances * scale.unit_ns
+    if may_crash and draw() < DOWN_SHARE:
+        yield faults.downtime(DECIDED, "learners", has_lagged, limit_ns)
+    else:
+        yield faults.cut(DECIDED, "learners", has_lagged, LOST, limit_ns)
+
+    # Slow links keep the episode going until the reply, and widen the moment between two parts of a transfer.
+    in_transfer = nth(reply, _RETURNED)
+    slow = faults.slow_links(has_lagged, in_transfer, scale.reaction_ns, scale.patience_ns)
+    if not slow:
+        return
+    yield slow
+    if may_crash and draw() < RECEIVER_SHARE:
+        yield faults.restart(in_transfer, "author", between(draw, 0, 2 * scale.flight_ns))
+    else:  # the sender still gets the reply, and what it then sends arrives after its successor's transfer
+        is_overtaken = nth(between(draw, *OVERTAKING_INSTANCES), DECIDED)
+        yield one_way(faults.cut(in_transfer, "sender", is_overtaken, HELD), "mute")

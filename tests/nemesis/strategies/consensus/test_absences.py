@@ -1,0 +1,75 @@
+"""The runs in which a learner stays away for long."""
+
+import random
+
+import pytest
+from msgspec.structs import replace
+
+from harness.record.situations import LAGS, skips_after
+from nemesis.plan import MILLISECOND, SECOND, Pace
+from nemesis.strategies.consensus.circumstances import (
+    THEME_PERIOD,
+    Circumstances,
+    Theme,
+    lag_name,
+    lags_to_try,
+    load_of,
+    with_theme,
+)
+from nemesis.strategies.consensus.program import Printed, Program
+from nemesis.strategies.consensus.run import Run
+from nemesis.strategies.consensus.search import search_faults
+from nemesis.strategies.consensus.time_scale import TimeScale
+from nemesis.strategies.explored import Progress
+from tests.nemesis.strategies.consensus.test_noise import THREE_REPLICAS, check_within, generated_model
+
+SCALE = TimeScale(Pace(latency_ns=MILLISECOND, takeover_ns=SECOND))
+WITH_SNAPSHOTS = Program(THREE_REPLICAS, SCALE, Printed(skips_instances=True))
+LATER = Progress(runs=1)
+
+
+def themes(program, progress, first_seed=0):
+    seeds = range(first_seed, first_seed + THEME_PERIOD)
+    return {with_theme(Circumstances(), program, seed, progress).theme for seed in seeds} - {Theme.BALLOTS}
+
+
+@pytest.mark.parametrize(
+    ("printed", "progress", "expected"),
+    [
+        pytest.param(Printed(skips_instances=True), LATER, {Theme.LAGS, Theme.IDLE_ABSENCE}, id="snapshots"),
+        pytest.param(Printed(), LATER, {Theme.IDLE_ABSENCE}, id="no snapshots"),
+        pytest.param(Printed(), replace(LATER, played={Theme.IDLE_ABSENCE.value: 1}), set(), id="only once"),
+        pytest.param(Printed(skips_instances=True), Progress(), set(), id="first run"),
+        pytest.param(Printed(skips_instances=True, takes_values=False), LATER, set(), id="own values"),
+    ],
+)
+def test_each_period_has_the_themes_that_apply(printed, progress, expected):
+    assert themes(Program(THREE_REPLICAS, SCALE, printed), progress, first_seed=2701) == expected
+
+
+@pytest.mark.parametrize(
+    ("tried", "skipped", "expected"),
+    [
+        pytest.param((), (), [32, 128], id="at first"),
+        pytest.param((32, 128), (), [512], id="longer"),
+        pytest.param((32, 128), (128, 512), [128], id="the shortest that has worked"),
+        pytest.param(LAGS, (), [], id="it never skips"),
+    ],
+)
+def test_lags_grow_until_a_learner_skips(tried, skipped, expected):
+    played = dict.fromkeys(map(lag_name, tried), 1)
+    assert lags_to_try(Progress(played=played, situations=dict.fromkeys(map(skips_after, skipped), 1))) == expected
+
+
+@pytest.mark.parametrize("seed", range(2 * THEME_PERIOD))
+def test_faults_stay_within_the_fault_model(seed):
+    program = WITH_SNAPSHOTS._replace(model=generated_model(random.Random(seed)))
+    circumstances = with_theme(Circumstances(), program, (1, 3)[seed % 2], LATER)
+    duration_ns = load_of(circumstances, SCALE, seed, runs=1).duration_ns
+    faults = search_faults(Run(program, circumstances, seed, duration_ns, SCALE.recovery_ns, LATER))
+    check_within(program.model, faults, duration_ns)
+
+
+def test_timer_of_the_program_does_not_slow_the_links():
+    with_timer = TimeScale(replace(SCALE.pace, reaction_ns=SECOND // 5))
+    assert with_timer.flight_ns < with_timer.unit_ns
