@@ -94,7 +94,8 @@ def test_the_stored_plan_of_a_generated_run_replays_exactly_anywhere(strategy, t
     monkeypatch.setenv("SOME_OTHER_SHELL", "x" * 999)
     monkeypatch.setenv("PATH", "/another/bin", prepend=":")
     again = run(load_plan(first.directory / "plan.json"), tmp_path / "a much longer path")
-    assert first.results.verdict == "PASS" and first.results.faults
+    assert first.results.faults and not first.results.violations
+    assert again.results.verdict == first.results.verdict
     assert again.results.environment["digest"] == first.results.environment["digest"]
     assert str(STORE.with_name("small_store.py")) in first.results.environment["programs"]
 
