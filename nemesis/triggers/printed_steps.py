@@ -54,7 +54,6 @@ _NOUNS = {
 }
 TARGETS: dict[str, str] = {
     "author": "the agent that took the step",
-    "sender": "the agent whose message the author had last received",
     "proposer": "the proposer of the step's ballot",
     "rivals": "the other nodes that take values",
     "voter": "one acceptor that has promised or voted in that ballot",
@@ -64,6 +63,7 @@ TARGETS: dict[str, str] = {
     "learners": "the learners that have not printed the instance",
     "returning": "the agents that the previous stage took away",
     "others": "the agents of the author's role, except the author and those returning",
+    "sender": "the agent whose message the author had last received",
 }
 PROCESSES = "processes"
 """The argument of a partition within one node: the ids of the processes on one side, separated by commas."""

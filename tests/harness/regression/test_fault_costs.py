@@ -69,7 +69,7 @@ def printed(monkeypatch):
 
 
 def measured(bench, scenario):
-    sample = costs.measure_costs(bench, None, (scenario, 1)).sample
+    sample = costs.measure_costs(bench, (scenario, 1)).sample
     return {name: sum(parts.values()) / (1 if name == LOST else SECOND) for name, parts in sample.items()}
 
 
@@ -147,7 +147,7 @@ def test_restart_of_the_cluster_waits_for_its_slowest_node(tmp_path, printed):
 @pytest.mark.sampled
 @needs_virtual_time
 def test_node_that_never_serves_again_costs_the_whole_wait(tmp_path):
-    sample = costs.measure_costs(bench_of(tmp_path, take=1000), None, (KILL, 1)).sample
+    sample = costs.measure_costs(bench_of(tmp_path, take=1000), (KILL, 1)).sample
     assert sample[SERVES][UNFINISHED] >= restart.WAITS_NS[-1]
 
 

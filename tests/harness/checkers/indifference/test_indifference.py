@@ -27,11 +27,12 @@ VERDICTS = {True: "PASS", False: "FAIL"}
 
 def verdict_of(history, **options):
     try:
-        return harness.check(history, **options).verdict
+        result = harness.check(history, **options)
     except UserError as error:
         return str(error)
     except Exception as error:
         return f"crash: {error!r}"
+    return result.summary if result.verdict == "INCONCLUSIVE" else result.verdict
 
 
 def cases(seeds, tmp_path):
@@ -53,7 +54,7 @@ def test_model_of_a_history_file(seeds, tmp_path):
         format = rng.choice(FORMATS)
         history = write_history(folder / wording.file, format, ops)
         verdict = verdict_of(history, model=str(model))
-        if question := re.search(r"--names (\w+)=data", verdict):  # a result reads like the status of a request
+        if question := re.search(r"the result '(\w+)' means", verdict):  # it reads like the status of a request
             verdict = verdict_of(history, model=str(model), names={question[1]: "data"})
         if verdict != VERDICTS[is_correct]:
             wrong.append(f"seed {folder.name}, {format}: {verdict!s:.170} for {ops}")
