@@ -33,6 +33,13 @@ from nemesis.plan import Plan, SystemUsed
 
 SET_BY_PLAN = "the plan already sets this; change it in the plan, or leave out --plan"
 PAXOS_ONLY = ("deployment", "reads", "mutant", "value_bytes", "disk")
+PAXOS_FIELDS = {
+    "cluster": ("nodes", "deployment", "reads"),
+    "workload": ("workload", "mix", "clients", "rate", "keys", "value_bytes"),
+    "disk": ("disk",),
+    "name": ("name",),
+}
+"""A field of a plan of the built-in Paxos -> the options that set it."""
 
 TaskMaker = Callable[[int | None], Task]
 """Returns the task for a seed. With None, it uses the plan's own seed, or one from the clock."""
@@ -51,10 +58,7 @@ def task_maker(
     named = _system_spec(system)
     if "plan" in given or "faults" in given:
         # In a campaign, the seed option is the first of many seeds, which replace that of the plan.
-        for_plan = dict(given)
-        if campaign:
-            for_plan.pop("seed", None)
-        plan = given_plan(system, for_plan, listener)
+        plan = given_plan(system, _without(given, "seed") if campaign else given, listener)
         return lambda seed: _task(plan if seed is None else replace(plan, seed=seed), generated=False)
     make_task: TaskMaker = plugin_named(named).tasks(named, given, backend, simulated)
     return make_task
@@ -97,10 +101,10 @@ def given_plan(system: SystemLike | SystemUsed, given: dict[str, Any], listener:
     """Return the plan that the option ``plan`` or ``faults`` gives, completed from the system and the other options."""
     named = _system_spec(system)
     source = given.get("plan")
-    conflicting = ["strategy", "kinds", "settle_ns"]
-    if source is not None:
-        conflicting.append("faults")
-    refuse(given, conflicting, SET_BY_PLAN)
+    if source is None:
+        refuse(given, ("strategy",), "it generates faults, but you have listed them; leave out one of the two")
+    else:
+        refuse(given, ("strategy", "kinds", "settle_ns", "faults"), SET_BY_PLAN)
     plan_options = _plan_options(named, given)
     with loading("the system file"):
         if source is None:
@@ -124,8 +128,17 @@ def check_black_box_options(plan: Plan, given: dict[str, Any], note: Callable[[s
 
 def _plan_of_faults(given: dict[str, Any], named: object) -> dict[str, Any]:
     """Return a partial plan. For a user's system, the other options complete it later."""
-    fields = ("faults",) if named else ("faults", "duration_ns", "seed")
-    return {name: given[name] for name in fields if name in given}
+    names = ("faults", "settle_ns") if named else ("faults", "settle_ns", "duration_ns", "seed")
+    fields = {name: given[name] for name in names if name in given}
+    set_by_options = [name for name, options in PAXOS_FIELDS.items() if not given.keys().isdisjoint(options)]
+    if named or not set_by_options:
+        return fields
+    without_faults = task_maker(None, _without(given, "faults") | {"kinds": ()}, Listener())(0).make_plan()
+    return fields | {name: getattr(without_faults, name) for name in set_by_options}
+
+
+def _without(given: dict[str, Any], *names: str) -> dict[str, Any]:
+    return {name: value for name, value in given.items() if name not in names}
 
 
 def _explicit_fields(plan: Plan, named: object) -> dict[str, Any]:

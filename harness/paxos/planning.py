@@ -175,10 +175,8 @@ def plant_of(mutant: str | None) -> Plant | None:
 def with_options(plan: Plan, given: Given, note: Callable[[str], None]) -> Plan:
     """Apply ``--mutant`` to a user's plan. Without it, warn if the source file of the plan's stored bug has changed."""
     refuse(given, ("settings",), "this option needs --system")
-    allowed = ["plan", "faults", "mutant"]
-    if given.get("plan") is None:
-        allowed += ["duration_ns", "seed"]
-    refuse(given, [name for name in given if name not in allowed], SET_BY_PLAN)
+    if "plan" in given:
+        refuse(given, [name for name in given if name not in ("plan", "mutant")], SET_BY_PLAN)
     if given.get("mutant") is not None:
         return replace(plan, mutant=plant_of(given["mutant"]))
     if plan.mutant is not None:
