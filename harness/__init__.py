@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from harness.api.checking import check as check
     from harness.api.explaining import explain as explain
     from harness.api.listener import Interrupted as Interrupted
+    from harness.api.loading import load as load
     from harness.api.reproducing import replay as replay
     from harness.api.reproducing import shrink as shrink
     from harness.api.retesting import add_known as add_known
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
     from harness.consensus.system import Consensus as Consensus
     from harness.errors import HarnessFault as HarnessFault
     from harness.errors import UserError as UserError
+    from harness.record.quantiles import quantile as quantile
     from harness.systems.containers.compose.variables import Variables as Variables
     from harness.systems.image import Image as Image
     from harness.systems.service import Service as Service
@@ -49,6 +51,8 @@ _EXPORTS = {
     "harness.api.checking": ("check",),
     "harness.api.explaining": ("explain",),
     "harness.api.listener": ("Interrupted",),
+    "harness.api.loading": ("load",),
+    "harness.record.quantiles": ("quantile",),
     "harness.api.reproducing": ("replay", "shrink"),
     "harness.api.retesting": ("add_known", "retest"),
     "harness.api.running": ("run", "simulate"),

@@ -443,8 +443,7 @@ def _draw_successes(panel: Axes, model: RunModel, kind: str) -> None:
         whole_height = panel.get_xaxis_transform()
         panel.broken_barh(_in_seconds(periods), (0, 1), transform=whole_height, linewidth=0, zorder=1, **style)
     title = f"{kind}: available {share(measured.share)} of the time"
-    if measured.outages:
-        title += f", longest outage {_ascii_span(measured.longest_outage_ns)}"
+    title += f", longest stop {_ascii_span(measured.longest_stop_ns)}"
     _legend(panel, _outage_handles(level, measured), title)
 
 

@@ -17,6 +17,8 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
+from harness.record.quantiles import rank
+
 Ints = npt.NDArray[np.int64]
 Floats = npt.NDArray[np.float64]
 
@@ -26,10 +28,9 @@ def _window_count(duration_ns: int, width_ns: int) -> int:
 
 
 def nearest_rank(values: Floats, at: float) -> float:
-    """A quantile as ``results.json`` and the terminal define it. ``values`` must not be empty."""
-    rank = math.ceil(round(at * len(values), 6))  # in floating point, 0.07 × 100 is above 7
-    rank = min(max(rank, 1), len(values))
-    return float(np.partition(values, rank - 1)[rank - 1])
+    """``harness.quantile`` for an array, which must not be empty."""
+    index = rank(len(values), at) - 1
+    return float(np.partition(values, index)[index])
 
 
 def windowed_quantiles(times_ns: Ints, values: Floats, duration_ns: int, width_ns: int, at: Sequence[float]) -> Floats:
@@ -40,7 +41,7 @@ def windowed_quantiles(times_ns: Ints, values: Floats, duration_ns: int, width_n
     order = np.argsort(window_of, kind="stable")
     occupied, starts = np.unique(window_of[order], return_index=True)
     for window, inside in zip(occupied, np.split(values[order], starts[1:]), strict=False):
-        table[:, window] = np.quantile(inside, at)
+        table[:, window] = [nearest_rank(inside, share) for share in at]
     return table
 
 
@@ -215,8 +216,8 @@ def holm(p_values: Mapping[str, float], alpha: float = 0.05) -> dict[str, bool]:
     """Which hypotheses are rejected when all are tested together (Holm 1979): family-wise error at most ``alpha``."""
     rejected = dict.fromkeys(p_values, False)
     ranked = sorted(p_values, key=lambda name: (p_values[name], name))
-    for rank, name in enumerate(ranked):
-        if p_values[name] > alpha / (len(ranked) - rank):
+    for place, name in enumerate(ranked):
+        if p_values[name] > alpha / (len(ranked) - place):
             break
         rejected[name] = True
     return rejected

@@ -118,7 +118,9 @@ AREAS = {
         _whole_files("harness/record", "availability latency periods service_level unstarted"),
         tests=("tests/harness/record", "tests/reports/test_statistics.py"),
         functions={
-            "harness/checkers/verdict.py": "metrics quantiles _due_latencies_ns",
+            "harness/checkers/verdict.py": "metrics",
+            "harness/checkers/latencies.py": "call_latencies_ns due_latencies_ns",
+            "harness/record/quantiles.py": "rank quantile reported_quantiles",
             "reports/statistics.py": "_window_count nearest_rank windowed_quantiles windowed_counts",
         },
     ),

@@ -3,7 +3,6 @@
 The verdict is the worst of the checks (FAIL, ERROR, INCONCLUSIVE, PASS). An interrupted run is at best INCONCLUSIVE.
 """
 
-import math
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -18,6 +17,7 @@ from harness.checkers.blackbox.logged_errors import warnings_of
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.coverage import derive_verdict
+from harness.checkers.latencies import due_latencies_ns
 from harness.checkers.not_tried import not_tried
 from harness.checkers.recorded import availability, evidence
 from harness.checkers.recorded.fault_results import fault_results
@@ -25,7 +25,7 @@ from harness.checkers.registry import check_case, guarded
 from harness.plugins.registry import plugin_for
 from harness.record.availability import Availability
 from harness.record.excuses import in_one_run, voiding
-from harness.record.latency import is_in_percentiles, unstarted_due_ns
+from harness.record.quantiles import reported_quantiles
 from harness.record.results import (
     EXIT_CODES,
     EXIT_INTERRUPTED,
@@ -43,8 +43,6 @@ from harness.systems.loading.from_plan import system_title
 from nemesis.faults import Fault
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan
-
-QUANTILES = (0.5, 0.9, 0.99, 0.999, 1.0)
 
 FILES = {
     "plan.json": "the plan: replays this run",
@@ -85,6 +83,7 @@ def assemble(
     started = case.started_ns
     exit_code = EXIT_INTERRUPTED if interrupted and verdict is not Verdict.FAIL else EXIT_CODES[verdict]
     measured = metrics(case.calls, faults, started, case.healed_ns or case.ended_ns, availability.availability_of(case))
+    due_latency_ns = reported_quantiles(latency_ns for _, latency_ns in due_latencies_ns(case))
     summary = sentence(verdict, checks, faults, case.calls, interrupted=interrupted, steps=len(plan.steps))
     if verdict is Verdict.PASS:
         summary = _agreement_sentence(checks, faults) or summary
@@ -111,7 +110,7 @@ def assemble(
         faults=tuple(_fault_since(started, fault) for fault in faults),
         verifications=tuple(_fault_since(started, step) for step in steps if step.kind == VERIFY),
         counts=counts(case),
-        metrics=measured | {"due_latency_ns": quantiles(_due_latencies_ns(case))} | availability.metrics(checks),
+        metrics=measured | {"due_latency_ns": due_latency_ns} | availability.metrics(checks),
         environment=dict(environment),
         warnings=warnings_of(case),
         excused=in_one_run(excuse for check in checks for excuse in check.excused),
@@ -267,40 +266,15 @@ def metrics(
     recovered = [fault.first_ok_after_heal_ns for fault in faults if fault.landed]
     known = sorted(time for time in recovered if time is not None)
     return {
-        "latency_ns": {kind: quantiles(values) for kind, values in latency.items()},
+        "latency_ns": {kind: reported_quantiles(values) for kind, values in latency.items()},
         "throughput_per_s": done * 1e9 / (end_ns - begin_ns) if end_ns > begin_ns else 0.0,
         "availability": available.share,
         "availability_window_ns": available.width_ns,
         "longest_outage_ns": available.longest_outage_ns,
         "outages": [{"begin_ns": begin, "length_ns": end - begin} for begin, end in available.outages],
-        "recovery_ns": quantiles(known),
+        "recovery_ns": reported_quantiles(known),
         "never_recovered": len(recovered) - len(known),
     }
-
-
-def _due_latencies_ns(case: Case) -> list[int]:
-    timeout_ns = case.plan.timing.operation_timeout_ns
-    latencies_ns = [timeout_ns] * len(unstarted_due_ns(case.faults, case.healed_ns))
-    # A call with an unknown outcome has no return time, but its client stopped waiting.
-    ends_ns = {(row.process, row.seq): row.time_ns for row in case.operations if row.type == "info"}
-    for call in case.calls:
-        ended_ns = call.ret_ns or ends_ns.get((call.process, call.seq), case.ended_ns)
-        latency_ns = max(0, ended_ns - call.intended_ns)
-        if is_in_percentiles(call.type, latency_ns, timeout_ns):
-            latencies_ns.append(latency_ns)
-    return latencies_ns
-
-
-def quantiles(values: list[int]) -> dict[str, int]:
-    """{"p50": …, "p90": …, "p99": …, "p99.9": …, "max": …}, nearest rank; empty if there are no values."""
-    ordered = sorted(values)
-    found = {}
-    for share in QUANTILES:
-        name = "max" if share == 1 else f"p{share * 100:g}"
-        rank = math.ceil(int(share * 1000) * len(values) / 1000)
-        if rank:
-            found[name] = ordered[rank - 1]
-    return found
 
 
 def _plugin_counts(case: Case) -> dict[str, Any]:

@@ -6,6 +6,7 @@ idle time before a request is not part of it, but the pauses between failed requ
 
 Every request waits a little, so a stop is an *outage* only if it exceeds a *threshold*, alone or in a series of frequent
 stops. Outages that begin after the final heal do not count, and one that began earlier counts in full.
+The wait for the first success is the cluster's start, and no stop, unless a fault begins during it.
 
 *Weak reads*, which a node may answer without a quorum, neither begin nor end an outage. Nor is a stop an outage if a
 node kept serving (``serving_nodes.py``). A plug-in with better evidence than the history finds its outages itself.
@@ -112,10 +113,12 @@ class Availability(msgspec.Struct, frozen=True):
     """The share of ``period`` that is in no outage; None without operations."""
     outages: tuple[Period, ...]
     period: Period = (0, 0)
-    """From the first due operation to the final heal, or to the end of the outage that lasted beyond it."""
+    """From the end of the start to the final heal, or to the end of the outage that lasted beyond it."""
     threshold_ns: int = MIN_THRESHOLD_NS
     shortest_stop_ns: int = MIN_STOP_NS
     """The length that a stop had to exceed in a series."""
+    longest_stop_ns: int = 0
+    """The longest stop that began in ``period``, whether or not it is an outage."""
 
     @property
     def outage_ns(self) -> int:
@@ -133,27 +136,53 @@ def availability(
     until_ns: int | None = None,
     shortest_stop_ns: int = 0,
     nodes: ServingNodes | None = None,
+    first_fault_ns: int | None = 0,
 ) -> Availability:
     """``operations``: (when it was due, when it ended, whether it succeeded). ``until_ns``: the final heal.
 
-    By default, ``shortest_stop_ns`` follows from the operations.
+    By default, ``shortest_stop_ns`` follows from the operations. ``first_fault_ns`` is None in a run without faults.
     """
     ordered = sorted(operations)
     threshold_ns = _threshold_ns(ordered)
     load = [operation for operation in ordered if until_ns is None or operation[0] < until_ns]
     shortest_stop_ns = min(shortest_stop_ns or _shortest_stop_ns(load), threshold_ns)
-    stops = _stops(ordered, threshold_ns, shortest_stop_ns)
-    if nodes:
-        stops = (stop for stop in stops if not nodes.kept_serving(stop, shortest_stop_ns))
-    under_load = [(begin, end) for begin, end in stops if until_ns is None or begin < until_ns]
-    outages = [stop for series in _series(under_load) if total_ns(series) > threshold_ns for stop in series]
-    begin_ns = ordered[0][0] if ordered else 0
+    successes_ns = sorted(ended_ns for _, ended_ns, ok in ordered if ok)
+    begin_ns = start_end_ns(ordered[0][0] if ordered else 0, successes_ns, first_fault_ns, until_ns)
+    long_stops = []
+    longest_stop_ns = 0
+    for stop_ns, resumed_ns, longest_wait_ns in _stops(ordered, successes_ns, begin_ns):
+        if until_ns is not None and stop_ns >= until_ns:
+            break
+        length_ns = resumed_ns - stop_ns
+        # Up to the threshold, one request must have waited throughout. Otherwise the pause after each of a follower's
+        # refusals would be a stop.
+        is_long = length_ns > threshold_ns or longest_wait_ns > shortest_stop_ns
+        if not is_long and longest_wait_ns <= longest_stop_ns:
+            continue
+        if nodes and nodes.kept_serving((stop_ns, resumed_ns), shortest_stop_ns):
+            continue
+        longest_stop_ns = max(longest_stop_ns, length_ns if is_long else longest_wait_ns)
+        if is_long:
+            long_stops.append((stop_ns, resumed_ns))
+    outages = [stop for series in _series(long_stops) if total_ns(series) > threshold_ns for stop in series]
     end_ns = max((ended_ns for _, ended_ns, _ in ordered), default=0)
     if until_ns is not None:
         end_ns = max([begin_ns, min(end_ns, until_ns), *(end for _, end in outages)])
-    successes_ns = (ended_ns for _, ended_ns, ok in ordered if ok)
     limits_ns = (threshold_ns, shortest_stop_ns)
-    return summarized(outages, (begin_ns, end_ns), successes_ns, duration_ns, width_ns, limits_ns)
+    return summarized(outages, (begin_ns, end_ns), successes_ns, duration_ns, width_ns, limits_ns, longest_stop_ns)
+
+
+def start_end_ns(
+    first_due_ns: int, successes_ns: Sequence[int], first_fault_ns: int | None, until_ns: int | None
+) -> int:
+    """When the cluster's start is over: at the first of the sorted successes, or at the first fault if that is earlier.
+
+    A cluster that serves nothing before the final heal gets no time to start.
+    """
+    if not successes_ns or (until_ns is not None and successes_ns[0] >= until_ns):
+        return first_due_ns
+    started_ns = successes_ns[0] if first_fault_ns is None else min(successes_ns[0], first_fault_ns)
+    return max(first_due_ns, started_ns)
 
 
 def summarized(
@@ -163,6 +192,7 @@ def summarized(
     duration_ns: int,
     width_ns: int,
     limits_ns: tuple[int, int],
+    longest_stop_ns: int,
 ) -> Availability:
     """``limits_ns``: the length that a stop had to exceed, alone and in a series."""
     begin_ns, end_ns = period
@@ -178,6 +208,7 @@ def summarized(
         period=period,
         threshold_ns=threshold_ns,
         shortest_stop_ns=shortest_stop_ns,
+        longest_stop_ns=longest_stop_ns,
     )
 
 
@@ -204,25 +235,24 @@ def _shortest_stop_ns(operations: Sequence[tuple[int, int, bool]]) -> int:
     return max(CALM_STOP_FACTOR * calm_ns, MIN_STOP_NS)
 
 
-def _stops(ordered: Sequence[tuple[int, int, bool]], threshold_ns: int, shortest_ns: int) -> Iterator[Period]:
-    """``ordered`` is sorted by due time.
+def _stops(
+    ordered: Sequence[tuple[int, int, bool]], successes_ns: Sequence[int], since_ns: int
+) -> Iterator[tuple[int, int, int]]:
+    """(begin, end, how long the oldest request that was open at its end had waited in it) of each stop.
 
-    Up to the threshold, one request must have waited for all of ``shortest_ns``. Otherwise the pause after each of a
-    follower's refusals would be a stop.
+    ``ordered`` is sorted by due time.
     """
     if not ordered:
         return
     dues_ns = [due_ns for due_ns, _, _ in ordered]
     latest_ends_ns = list(accumulate((ended_ns for _, ended_ns, _ in ordered), max))
-    successes_ns = sorted(ended_ns for _, ended_ns, ok in ordered if ok)
     for before_ns, after_ns in pairwise([dues_ns[0] - 1, *successes_ns, latest_ends_ns[-1]]):
-        if after_ns - before_ns <= shortest_ns:
+        if after_ns <= max(before_ns, since_ns):
             continue
         first = bisect_right(latest_ends_ns, before_ns)  # the first operation that had not ended when the gap began
-        begin_ns = max(before_ns, dues_ns[first])
+        begin_ns = max(before_ns, dues_ns[first], since_ns)
         unanswered = bisect_left(latest_ends_ns, after_ns)  # the first one that waited until the gap ended
-        if after_ns - begin_ns > threshold_ns or after_ns - dues_ns[unanswered] > shortest_ns:
-            yield begin_ns, after_ns
+        yield begin_ns, after_ns, after_ns - max(begin_ns, dues_ns[unanswered])
 
 
 def _series(stops: Iterable[Period]) -> list[list[Period]]:
@@ -237,25 +267,34 @@ def _series(stops: Iterable[Period]) -> list[list[Period]]:
 
 
 def quorum_availability(
-    attempts: Sequence[Attempt], duration_ns: int, until_ns: int | None, shortest_stop_ns: int = 0
+    attempts: Sequence[Attempt],
+    duration_ns: int,
+    until_ns: int | None,
+    shortest_stop_ns: int = 0,
+    first_fault_ns: int | None = 0,
 ) -> Availability:
     counted = without_weak_reads(attempts, until_ns)
     operations = ((one.due_ns, one.ended_ns, one.ok) for one in counted)
     nodes = None
     if any(one.node != NO_NODE for one in counted):
         nodes = ServingNodes(Visit(one.due_ns, one.node, one.ended_ns, one.ok) for one in counted)
-    return availability(operations, duration_ns, window_width_ns(duration_ns), until_ns, shortest_stop_ns, nodes)
+    width_ns = window_width_ns(duration_ns)
+    return availability(operations, duration_ns, width_ns, until_ns, shortest_stop_ns, nodes, first_fault_ns)
 
 
 def by_kind(
-    operations: Iterable[Attempt], duration_ns: int, until_ns: int | None = None, shortest_stop_ns: int = 0
+    operations: Iterable[Attempt],
+    duration_ns: int,
+    until_ns: int | None = None,
+    shortest_stop_ns: int = 0,
+    first_fault_ns: int | None = 0,
 ) -> dict[str, Availability]:
     """The availability of ``reads`` and of ``writes``, if there were any."""
     kinds: dict[str, list[Attempt]] = {"reads": [], "writes": []}
     for attempt in operations:
         kinds["reads" if attempt.is_read else "writes"].append(attempt)
     return {
-        kind: quorum_availability(attempts, duration_ns, until_ns, shortest_stop_ns)
+        kind: quorum_availability(attempts, duration_ns, until_ns, shortest_stop_ns, first_fault_ns)
         for kind, attempts in kinds.items()
         if attempts
     }

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-DEFINITION = 1
+DEFINITION = 2
 """Raise it when the meaning of outages or recovery changes, so that the gate does not compare them with older figures."""
 
 

@@ -91,6 +91,9 @@ class ServiceLevel(msgspec.Struct, frozen=True):
         return {
             "outages": [self._figures_of(outage) for outage in measured.outages],
             "longest_outage_ns": measured.longest_outage_ns,
+            "longest_stop_ns": measured.longest_stop_ns,
+            "measured_from_ns": measured.period[0],
+            "measured_ns": total_ns([measured.period]),
             "outage_ns": measured.outage_ns,
             "no_majority_outage_ns": no_majority_ns,
             "avoidable_outage_ns": avoidable_ns,
@@ -128,13 +131,17 @@ def service_level(
     healed_ns: int | None,
     unstarted: int = 0,
     without_majority: Iterable[Period] = (),
-    starts_ns: Iterable[int] = (),
+    starts_ns: Sequence[int] = (),
     measured: Availability | None = None,
 ) -> ServiceLevel:
     """``starts_ns``: when the faults began. ``measured``: the outages of a load of writes, if its plug-in finds them."""
     outcomes = Counter(attempt.ok for attempt in attempts if healed_ns is None or attempt.due_ns <= healed_ns)
-    overall = measured or quorum_availability(attempts, duration_ns, healed_ns)
-    kinds = {"writes": measured} if measured else by_kind(attempts, duration_ns, healed_ns, overall.shortest_stop_ns)
+    first_fault_ns = min(starts_ns, default=None)
+    overall = measured or quorum_availability(attempts, duration_ns, healed_ns, first_fault_ns=first_fault_ns)
+    if measured:
+        kinds = {"writes": measured}
+    else:
+        kinds = by_kind(attempts, duration_ns, healed_ns, overall.shortest_stop_ns, first_fault_ns)
     return ServiceLevel(
         started=outcomes.total(),
         unstarted=unstarted,

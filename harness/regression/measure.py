@@ -20,6 +20,7 @@ from harness.plugins.registry import plugin_for
 from harness.record.availability import Availability, weak_reads_in
 from harness.record.figures import DEFINITION, Figures
 from harness.record.periods import Period
+from harness.record.quantiles import quantile
 from harness.record.recovery import Recovery, fault_starts_ns
 from harness.record.results import Verdict
 from harness.record.rows import FaultEvent, Operation, RecordedRun
@@ -96,7 +97,7 @@ def figures_of(
         recovery_ns=sum(recovery),
         recovered=len(recovery),
         never_recovered=int(None in times_ns),
-        p99_ns=latencies[(99 * len(latencies) - 1) // 100] if latencies else 0,
+        p99_ns=quantile(latencies, 0.99) if latencies else 0,
         with_latency=int(bool(latencies)),
         messages=0,
         decisions=0,
@@ -110,7 +111,7 @@ def figures_of(
 
 
 def _latencies(history: Sequence[Operation], until_ns: int) -> tuple[int, list[int]]:
-    """How many operations were due before ``until_ns``, and the sorted latencies of those that succeeded."""
+    """How many operations were due before ``until_ns``, and the latencies of those that succeeded."""
     intended: dict[tuple[int, int], int] = {}
     latencies = []
     for row in history:
@@ -119,7 +120,7 @@ def _latencies(history: Sequence[Operation], until_ns: int) -> tuple[int, list[i
                 intended[row.process, row.seq] = row.intended_ns
         elif row.type == "ok" and (row.process, row.seq) in intended:
             latencies.append(row.time_ns - intended[row.process, row.seq])
-    return len(intended), sorted(latencies)
+    return len(intended), latencies
 
 
 def episodes(faults: Sequence[FaultEvent], healed_ns: int) -> list[tuple[int, int]]:

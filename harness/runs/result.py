@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
+from harness.errors import UserError
 from harness.record.explanation import Explanation, find_explanation
 from harness.record.results import Results, Verdict, Violation, read_results
-from harness.record.rows import RecordedRun, client_name
+from harness.record.rows import RecordedRun
 from harness.stored.plans import load_plan
-from nemesis.plan import Plan, members
+from harness.trust import reading
+from nemesis.plan import Plan
 
 if TYPE_CHECKING:
     import pandas as pd
-
-COLUMNS = ("client", "node", "f", "key", "value", "type", "result", "error", "start_s", "end_s")
 
 
 class RunResult:
@@ -63,39 +63,59 @@ class RunResult:
 
         path = self.directory / "report.html"
         if not path.exists():
-            render(self.directory)
+            with reading():
+                render(self.directory)
         return path
+
+    @property
+    def metrics(self) -> dict[str, Any]:
+        """The reported figures, such as ``availability``, ``longest_stop_ns`` and ``due_latency_ns``."""
+        return self.results.metrics
+
+    @cached_property
+    def operations(self) -> pd.DataFrame:
+        """One row for each operation that was due. Times are in seconds since the start of the run.
+
+        The columns are ``client``, ``node``, ``f``, ``key``, ``value``, ``type`` (ok, fail, info or unstarted),
+        ``result``, ``error``, ``start_s``, ``end_s``, ``due_s`` and ``latency_s``. The latency runs from ``due_s``.
+        It is the timeout if the operation never started, and NaN if it was refused sooner.
+        """
+        from harness.checkers.case import Case
+        from harness.runs.frames import operations_frame
+
+        return operations_frame(Case(RecordedRun(self.directory), self.plan))
 
     @cached_property
     def history(self) -> pd.DataFrame:
-        """One row for each operation.
+        """The rows of ``operations`` that started."""
+        return self.operations[self.operations["start_s"].notna()].copy()
 
-        The columns are ``client``, ``node``, ``f``, ``key``, ``value``, ``type`` (ok, fail or info), ``result``,
-        ``error``, and ``start_s`` and ``end_s`` in seconds since the start of the run.
+    @cached_property
+    def faults(self) -> pd.DataFrame:
+        """One row for each fault of the plan.
+
+        The columns are ``kind``, ``nodes``, ``description``, ``took_effect``, ``start_s``, ``end_s``,
+        ``recovery_after_start_s`` and ``recovery_after_end_s``. A time is NaN if that never happened.
         """
-        import pandas as pd
+        from harness.runs.frames import faults_frame
 
-        from harness.checkers.case import Case
+        return faults_frame(self.results.faults)
 
-        names = dict(enumerate(name for name, _ in members(self.plan.cluster)))
-        zero_ns = self.results.started_ns
-        rows = [
-            {
-                "client": client_name(call.process),
-                "node": names.get(call.node),
-                "f": call.f,
-                "key": call.key,
-                "value": call.value,
-                "type": call.type,
-                "result": call.result,
-                "error": call.error,
-                "start_s": (call.call_ns - zero_ns) / 1e9,
-                "end_s": float("nan") if call.ret_ns is None else (call.ret_ns - zero_ns) / 1e9,
-            }
-            for call in Case(RecordedRun(self.directory), self.plan).calls
-        ]
-        frame = pd.DataFrame(rows, columns=list(COLUMNS), dtype=object)  # or integer values would become floats
-        return frame.astype({"start_s": float, "end_s": float})
+    @cached_property
+    def outages(self) -> pd.DataFrame:
+        """One row for each outage: ``start_s``, ``end_s``, ``length_s``, and its parts ``no_majority_s`` and ``host_s``."""
+        from harness.runs.frames import outages_frame
+
+        return outages_frame(self.metrics.get("outages", ()))
+
+    def outages_of(self, kind: str) -> pd.DataFrame:
+        """Like ``outages``, for the ``"reads"`` or the ``"writes"`` alone."""
+        from harness.runs.frames import outages_frame
+
+        measured = self.metrics.get("availability_by_kind", {})
+        if kind not in measured:
+            raise UserError(f"this run has no figures for {kind!r}; it has them for: {', '.join(measured) or 'none'}")
+        return outages_frame(measured[kind]["outages"])
 
     @cached_property
     def plan(self) -> Plan:

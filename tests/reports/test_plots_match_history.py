@@ -80,7 +80,7 @@ def percentile(points, share):
 def by_window(points, share, model, windows):
     width_s = model.window_ns / 1e9
     grouped = ([latency for due_s, latency in points if due_s // width_s == window] for window in range(windows))
-    return [np.quantile(latencies, share) if latencies else math.nan for latencies in grouped]
+    return [np.quantile(latencies, share, method="inverted_cdf") if latencies else math.nan for latencies in grouped]
 
 
 @pytest.mark.slow

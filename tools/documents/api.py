@@ -53,7 +53,19 @@ CLASSES = {
     "Interrupted": "A `KeyboardInterrupt`, raised after Ctrl-C, SIGTERM or a hangup, or when the output is closed. "
     " Its `result` is what was done and saved by then.",
 }
-FUNCTIONS = ("run", "simulate", "replay", "explain", "shrink", "retest", "add_known", "check", "bundle")
+FUNCTIONS = (
+    "run",
+    "simulate",
+    "replay",
+    "explain",
+    "shrink",
+    "retest",
+    "add_known",
+    "check",
+    "load",
+    "quantile",
+    "bundle",
+)
 RECORDS = (
     Node,
     Image,

@@ -5,6 +5,7 @@ from bisect import bisect_left
 from itertools import accumulate
 
 from harness.maelstrom.setting import Setting
+from harness.record.quantiles import rank
 from nemesis.draws import Draw, stream
 
 DELAY_STEP_NS = 100_000
@@ -29,7 +30,7 @@ class HostDelay:
         samples = totals[-1]
 
         def quantile_ms(share: float) -> float:
-            steps = bisect_left(totals, share * samples) + 1
+            steps = bisect_left(totals, rank(samples, share)) + 1
             return steps * DELAY_STEP_NS / 1e6 if samples else 0.0
 
         return {"p50": quantile_ms(0.5), "p99": quantile_ms(0.99), "max": round(self._longest_ns / 1e6, 1)}

@@ -18,6 +18,7 @@ from typing import NamedTuple
 
 from harness.checkers.case import Case
 from harness.record.periods import Period
+from harness.record.quantiles import quantile
 from harness.record.unstarted import unstarted_times_ns
 from harness.text.times import span
 from nemesis.faults import Fault, Trait, fault_params, kinds_with
@@ -68,8 +69,8 @@ class Service(NamedTuple):
     def served_share(self) -> float:
         return len(self.latencies_ns) / max(1, self.due)
 
-    def latency_ns(self, quantile: float) -> int:
-        return self.latencies_ns[int(quantile * len(self.latencies_ns))] if self.latencies_ns else 0
+    def latency_ns(self, at: float) -> int:
+        return quantile(self.latencies_ns, at) if self.latencies_ns else 0
 
     def shortfall(self, before: "Service", goal: Goal) -> str:
         """Return "throughput" or "latency" if that is worse than the goal allows, or else ""."""

@@ -172,7 +172,7 @@ def _main_causes(level: ServiceLevel) -> str:
 
 def _outages(level: ServiceLevel, measured: Availability) -> str:
     if not measured.outages or measured.share is None:
-        return f"no outage over {span(measured.threshold_ns)}"
+        return f"no outage over {span(measured.threshold_ns)}, longest stop {span(measured.longest_stop_ns)}"
     available = f"available {_percent(measured.share)} of the time"
     blame = _blame(*level.blame_ns(measured), level.totals_ns(measured)["host"])
     return f"{available}, {blame}, longest {span(measured.longest_outage_ns)}"

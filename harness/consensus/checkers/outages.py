@@ -26,6 +26,7 @@ from harness.record.availability import (
     MIN_THRESHOLD_NS,
     THRESHOLD_LATENCIES,
     Availability,
+    start_end_ns,
     summarized,
     window_width_ns,
 )
@@ -69,11 +70,17 @@ def measure(case: Case) -> Availability:
     duration_ns = case.ended_ns - case.started_ns
     until_ns = duration_ns if case.healed_ns is None else case.healed_ns - case.started_ns
     finder = OutageFinder(record.requests, case.plan.timing.operation_timeout_ns)
-    period = finder.period(until_ns)
-    outages, _ = split(finder.outages(Recording(case).faults, case.roster.names), [period])
+    faults = Recording(case).faults
+    first_offer_ns, last_ns = finder.period(until_ns)
+    first_fault_ns = min((fault.start_ns for fault in faults), default=None)
+    period = (start_end_ns(first_offer_ns, finder.decided_ns, first_fault_ns, last_ns), last_ns)
+    outages, _ = split(finder.outages(faults, case.roster.names), [period])
     outages = [(begin_ns, end_ns) for begin_ns, end_ns in outages if begin_ns < end_ns]
+    waits, _ = split(finder.waits(), [period])
+    longest_stop_ns = max((end_ns - begin_ns for begin_ns, end_ns in (*outages, *waits)), default=0)
     limits_ns = (finder.threshold_ns, finder.threshold_ns)  # a series of shorter stops would show only at high rates
-    return summarized(outages, period, finder.decided_ns, duration_ns, window_width_ns(duration_ns), limits_ns)
+    width_ns = window_width_ns(duration_ns)
+    return summarized(outages, period, finder.decided_ns, duration_ns, width_ns, limits_ns, longest_stop_ns)
 
 
 class OutageFinder:
@@ -92,6 +99,15 @@ class OutageFinder:
         """From the first offer of the load to ``until_ns``, or until the last request has timed out."""
         begin_ns = next((sent_ns for sent_ns in self._sent_ns if sent_ns >= 0), 0)
         return begin_ns, max(begin_ns, min(until_ns, self._end_ns))
+
+    def waits(self) -> Iterator[Period]:
+        """The part of each gap for which the value that ended it had waited, unless a later one had overtaken it."""
+        newest_ns = before_ns = self._sent_ns[0]
+        for offer, decided_ns in zip(self._learned, self.decided_ns, strict=True):
+            if offer.sent_ns >= newest_ns:
+                newest_ns = offer.sent_ns
+                yield max(before_ns, offer.sent_ns), decided_ns
+            before_ns = decided_ns
 
     def _threshold_ns(self, timeout_ns: int) -> int:
         """The waits that most values have are latency, as in a slow program or one that decides on a timer."""

@@ -74,9 +74,3 @@ def test_fault_without_effect_appears_in_the_results(directory: Path) -> None:
     assert [fault.landed for fault in results.faults] == [False]
     assert results.checks[-1].name == "evidence"
     assert results.checks[-1].verdict is Verdict.INCONCLUSIVE
-
-
-def test_quantiles_use_the_nearest_rank() -> None:
-    assert verdict.quantiles(list(range(1, 101))) == {"p50": 50, "p90": 90, "p99": 99, "p99.9": 100, "max": 100}
-    assert verdict.quantiles([5]) == dict.fromkeys(("p50", "p90", "p99", "p99.9", "max"), 5)
-    assert verdict.quantiles([]) == {}

@@ -7,8 +7,10 @@ import numpy as np
 import pytest
 
 from harness.checkers import verdict
+from harness.checkers.latencies import due_latencies_ns
 from harness.record import latency
 from harness.record.availability import availability
+from harness.record.quantiles import quantile, reported_quantiles
 from harness.record.rows import FaultEvent
 from harness.record.unstarted import BURST_GAP_NS, Unstarted, count_unstarted, unstarted_times_ns
 from reports.statistics import nearest_rank, windowed_counts, windowed_quantiles
@@ -25,13 +27,23 @@ def smallest_that_covers(values, per_mille):
 def test_percentile_is_the_smallest_value_that_covers_its_share(count):
     values = Random(count).sample(range(10 * count), count)
     expected = {name: smallest_that_covers(values, per_mille) for name, per_mille in PER_MILLE.items()}
-    assert verdict.quantiles(values) == expected
+    assert reported_quantiles(values) == expected
     for per_mille in (0, 70, *PER_MILLE.values()):
-        assert nearest_rank(np.array(values), per_mille / 1000) == smallest_that_covers(values, per_mille)
+        at = per_mille / 1000
+        [[plotted]] = windowed_quantiles(np.zeros(count, np.int64), np.array(values), 10, 10, (at,))
+        found = {quantile([*values, float("nan")], at), nearest_rank(np.array(values), at), plotted}
+        assert found == {smallest_that_covers(values, per_mille)}
 
 
 def test_no_values_have_no_percentiles():
-    assert verdict.quantiles([]) == {}
+    assert reported_quantiles([]) == {}
+    with pytest.raises(ValueError, match="at least one value"):
+        quantile([float("nan")], 0.5)
+
+
+def test_percentage_is_refused_as_a_share():
+    with pytest.raises(ValueError, match="from 0 to 1"):
+        quantile([1, 2], 99)
 
 
 @pytest.mark.parametrize(("duration_ns", "windows"), [(0, 1), (10, 1), (11, 2), (29, 3), (30, 3), (31, 4)])
@@ -79,7 +91,9 @@ def test_percentiles_leave_out_only_early_refusals():
         ended_ns=1000,
     )
     never_started = [TIMEOUT_NS, TIMEOUT_NS]
-    assert sorted(verdict._due_latencies_ns(case)) == sorted([3, 0, TIMEOUT_NS, 7, 940, *never_started])
+    assert sorted(latency_ns for _, latency_ns in due_latencies_ns(case)) == sorted(
+        [3, 0, TIMEOUT_NS, 7, 940, *never_started]
+    )
 
 
 def test_metrics_count_what_has_returned_and_the_faults_that_took_effect():
@@ -88,9 +102,9 @@ def test_metrics_count_what_has_returned_and_the_faults_that_took_effect():
     faults = [SimpleNamespace(landed=landed, first_ok_after_heal_ns=after_ns) for landed, after_ns in recoveries]
     measured = availability([(10**9, 3 * 10**9, True)], 4 * 10**9, 10**9)
     metrics = verdict.metrics(calls, faults, 10, 20, measured)
-    assert metrics["latency_ns"] == {"ok": verdict.quantiles([3, 5]), "fail": verdict.quantiles([7])}
+    assert metrics["latency_ns"] == {"ok": reported_quantiles([3, 5]), "fail": reported_quantiles([7])}
     assert metrics["throughput_per_s"] == 1e9 / 10
-    assert (metrics["recovery_ns"], metrics["never_recovered"]) == (verdict.quantiles([4]), 1)
+    assert (metrics["recovery_ns"], metrics["never_recovered"]) == (reported_quantiles([4]), 1)
     assert metrics["outages"] == [{"begin_ns": 10**9, "length_ns": 2 * 10**9}]
     assert verdict.metrics(calls, faults, 20, 20, measured)["throughput_per_s"] == 0
 

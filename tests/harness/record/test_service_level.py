@@ -165,7 +165,7 @@ def test_each_tick_of_an_outage_has_the_first_cause_that_covers_it():
     random = Random(0)
     for _ in range(60):
         overall, writes = (
-            measures.summarized(merged(random_periods(random)), (0, 40), [], 40, 10, (5, 2)) for _ in range(2)
+            measures.summarized(merged(random_periods(random)), (0, 40), [], 40, 10, (5, 2), 0) for _ in range(2)
         )
         causes = {cause: merged(random_periods(random)) for cause in ("electing", "host")}
         without_majority = merged(random_periods(random))
@@ -202,7 +202,7 @@ def test_served_share_covers_the_operations_that_were_due_by_the_final_heal(heal
 
 
 def test_outages_that_a_plug_in_has_found_replace_those_of_the_history():
-    found = measures.summarized([(1, 2)], (0, 40), [], 40, 10, (5, 2))
+    found = measures.summarized([(1, 2)], (0, 40), [], 40, 10, (5, 2), 1)
     level = service_level([attempt(0, 1, is_read=True)], 30 * MS, None, measured=found)
     assert (level.overall, level.by_kind) == (found, {"writes": found})
 
@@ -225,3 +225,26 @@ def test_attempt_waits_from_its_due_time_until_its_completion_or_the_end(with_no
         Attempt(40, 40, 100, False),
         Attempt(41, 41, 70, False),
     ]
+
+
+def starting_cluster(first_success_ms):
+    """An operation is due every 10 ms for 2 s, and takes 1 ms once the cluster has started."""
+    times_ms = ((due_ms, max(due_ms + 1, first_success_ms)) for due_ms in range(0, 2000, 10))
+    return [measures.Attempt(due_ms * 10**6, due_ms * 10**6, ended_ms * 10**6, True) for due_ms, ended_ms in times_ms]
+
+
+@pytest.mark.parametrize(
+    ("first_success_ms", "faults_ms", "outages_ms"),
+    [
+        pytest.param(500, [], [], id="no fault"),
+        pytest.param(500, [900], [], id="a fault after the start"),
+        pytest.param(500, [200, 900], [(200, 500)], id="a fault during the start"),
+        pytest.param(2500, [], [(0, 2500)], id="no success before the final heal"),
+    ],
+)
+def test_start_is_no_outage(first_success_ms, faults_ms, outages_ms):
+    starts_ns = [ms * 10**6 for ms in faults_ms]
+    level = service_level(starting_cluster(first_success_ms), 3 * 10**9, 2 * 10**9, starts_ns=starts_ns)
+    for measured in (level.overall, level.by_kind["writes"]):
+        assert [(begin // 10**6, end // 10**6) for begin, end in measured.outages] == outages_ms
+        assert measured.longest_stop_ns == max(measured.longest_outage_ns, 10**6)

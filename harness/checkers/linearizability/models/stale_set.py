@@ -13,6 +13,7 @@ from typing import Any
 from harness.checkers.linearizability.containers import SetModel
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, by_key, show_value
 from harness.checkers.linearizability.models.invariant import InvariantModel, RuleViolation
+from harness.record.quantiles import quantile
 from harness.text.times import span
 
 
@@ -49,12 +50,9 @@ class StaleSet(InvariantModel):
 
 
 def stable_latencies(late_ns: list[int], elements: int) -> dict[str, float]:
-    """Quantiles of the time from when an element is known until all reads contain it, as in Jepsen."""
-    ordered = [*[0] * (elements - len(late_ns)), *sorted(late_ns)]
-    return {
-        f"{share:g}": round(ordered[min(int(share * elements), elements - 1)] / 1e6, 1)
-        for share in (0, 0.5, 0.95, 0.99, 1)
-    }
+    """Quantiles of the time from when an element is known until all reads contain it: Jepsen's stable latency."""
+    all_ns = [0] * (elements - len(late_ns)) + late_ns
+    return {f"{share:g}": round(quantile(all_ns, share) / 1e6, 1) for share in (0, 0.5, 0.95, 0.99, 1)}
 
 
 def _known(key: Any, adds: list[Op], reads: list[Op], failed: dict[Any, Op]) -> dict[Any, tuple[int, Op]]:
