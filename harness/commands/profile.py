@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from harness.record.profile import Profile
 
 SHORTEST_HOLD_NS = 1_000_000_000
-RUN_OPTIONS = ("settings", "nodes", "mutant", "workload", "mix", "clients", "rate")
+RUN_OPTIONS = ("settings", "mutant", "workload", "mix", "clients", "rate")
 """The options that mean the same as in `torture run`."""
 SECTIONS = {
     "Systems": "--system --set --nodes --backend --mutant --name",
@@ -38,9 +38,18 @@ SECTIONS = {
 }
 EXAMPLES = {
     "Profile your system.": "torture profile --system my_store.py",
+    "Compare cluster sizes.": "torture profile --nodes 3,5 --faults kill,pause,delay",
     "Measure a few cells.": "torture profile --faults delay --on leader --strengths delay=50ms,1s",
     "Compare with an earlier profile.": "torture profile store/profile/EARLIER --system my_store.py",
 }
+
+
+def _sizes(context: click.Context, parameter: click.Parameter, text: str | None) -> tuple[int, ...]:
+    if text is None:
+        return ()
+    size: click.ParamType = click.IntRange(1, 15)
+    sizes = (size(word, parameter, context) for word in text.split(","))
+    return tuple(dict.fromkeys(sizes))
 
 
 @click.command(cls=Command, sections=SECTIONS, examples=EXAMPLES)
@@ -53,7 +62,13 @@ EXAMPLES = {
     help="A system to measure, as in `torture run`. May be repeated.  [default: multi-paxos, unless a PROFILE is given]",
 )
 @settings_option
-@click.option("--nodes", type=click.IntRange(1, 15), help="Number of nodes.  [default: usually 3]")
+@click.option(
+    "--nodes",
+    "sizes",
+    metavar="N,…",
+    callback=_sizes,
+    help="Number of nodes, or several numbers to compare.  [default: usually 3]",
+)
 @backend_option("virtual time")
 @mutant_option
 @click.option("--name", "names", multiple=True, help="What to call each profile, the stored ones first.")
@@ -147,4 +162,5 @@ def _request(options: dict[str, Any], earlier: Profile | None) -> Request:
         backend=options["backend"],
         timeout_ns=options["timeout_ns"],
         jobs=options["jobs"],
+        sizes=options["sizes"],
     )

@@ -15,9 +15,10 @@ from reports.text import profile_text
 from reports.text.profile_text import Figures
 from reports.wording import shown
 
-ALONE = ("served", "median", "vs healthy", "longest gap", "normal after", "elections")
-SIDE_BY_SIDE = ("served", "median", "normal after")
-"""The figures for which 80 columns have room, with one profile and with two."""
+ALONE = [("served", "median", "p99", "available", "longest stop", "normal after")]
+SIDE_BY_SIDE = [("served", "median", "normal after"), ("p99", "available", "longest stop")]
+"""The columns of each table. 80 characters have room for these, with one profile and with two."""
+ABBREVIATED = {"available": "avail."}
 MAX_PROBLEMS = 5
 
 
@@ -40,7 +41,9 @@ def print_page(page: Page, warnings: Sequence[str], *, as_json: bool) -> int:
     for profile in profiles:
         name = "" if profile.name == profile.system else f"{profile.name}: "
         click.echo(wrapped("", shown(name + profile_text.setup_text(profile), 600), hang=2))
-    click.echo("\n".join(["", *_table(profiles), ""]))
+    for columns in ALONE if len(profiles) == 1 else SIDE_BY_SIDE:
+        click.echo("\n".join(["", *_table(profiles, columns)]))
+    click.echo()
     for note in profile_text.notes(profiles):
         click.echo(wrapped("note: ", shown(note, 600)))
     print_headline(verdict, profile_text.sentence(profiles))
@@ -57,10 +60,10 @@ def _with_cells(profile: Profile) -> dict[str, object]:
     return {**msgspec.to_builtins(profile), "cells": cells}
 
 
-def _table(profiles: Sequence[Profile]) -> list[str]:
+def _table(profiles: Sequence[Profile], columns: Sequence[str]) -> list[str]:
     cells = profile_text.all_cells(profiles)
-    columns = ALONE if len(profiles) == 1 else SIDE_BY_SIDE
-    headings = [column.rpartition(" ") for column in columns]  # a heading of two words takes two lines
+    # A heading of two words takes two lines.
+    headings = [ABBREVIATED.get(column, column).rpartition(" ") for column in columns]
     labels = [["", ""], ["fault", "on"], *([profile_text.fault_text(cell), cell.on] for cell in cells)]
     blocks = [_aligned(labels, "<")]
     for profile in profiles:

@@ -6,12 +6,15 @@ from typing import NamedTuple
 
 from harness.checkers.blackbox.failovers import logged_leaders
 from harness.checkers.case import Case
+from harness.checkers.latencies import due_latencies_ns
 from harness.checkers.recorded import evidence
 from harness.checkers.recorded.fault_results import facts_of
 from harness.plugins.registry import plugin_for
 from harness.profiling.plans import WARM_UP_NS
 from harness.profiling.service import Due
-from harness.record.profile import Outcome
+from harness.record.periods import split, total_ns
+from harness.record.profile import Impact, Outcome
+from harness.record.quantiles import quantile
 from harness.record.results import Results, Verdict
 from harness.record.rows import RecordedRun
 from harness.record.service_level import attempts_in
@@ -25,6 +28,7 @@ class Job(NamedTuple):
     backend: str
     directory: Path
     """Where to record the run."""
+    hold_ns: int
 
 
 class Observed(NamedTuple):
@@ -37,6 +41,7 @@ class Observed(NamedTuple):
     """Includes the elections before the fault, so it is empty only if the leader is not known."""
     workload: str = ""
     """The workload that a black-box system got, as NAME@OPTIONS."""
+    impact: Impact | None = None
 
 
 def run_cell(job: Job) -> Observed:
@@ -57,7 +62,22 @@ def run_cell(job: Job) -> Observed:
     healed_ns = results.started_ns + min(ends_ns, default=job.plan.duration_ns)
     elections_ns = tuple(time_ns - zero_ns for time_ns in _elections_ns(case))
     workload = next((row.evidence["name"] for row in case.notes("workload")), "")
-    return Observed(outcome, why, _due_operations(case, zero_ns, healed_ns), elections_ns, workload)
+    impact = _impact(case, results, zero_ns, job.hold_ns)
+    return Observed(outcome, why, _due_operations(case, zero_ns, healed_ns), elections_ns, workload, impact)
+
+
+def _impact(case: Case, results: Results, zero_ns: int, hold_ns: int) -> Impact | None:
+    if results.metrics.get("availability") is None:
+        return None
+    latencies_ns = [latency_ns for due_ns, latency_ns in due_latencies_ns(case) if 0 <= due_ns - zero_ns < hold_ns]
+    begin_ns = zero_ns - results.started_ns
+    measured = case.service_level.overall
+    outages, _ = split(measured.outages, [(begin_ns, begin_ns + hold_ns)])
+    return Impact(
+        p99_ns=quantile(latencies_ns, 0.99) if latencies_ns else None,
+        availability=1 - total_ns(outages) / hold_ns,
+        longest_stop_ns=measured.longest_stop_ns,
+    )
 
 
 def outcome_of(results: Results) -> tuple[Outcome, str]:

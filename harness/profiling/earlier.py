@@ -16,7 +16,7 @@ def inherited_options(earlier: Profile, given: Collection[str]) -> dict[str, Any
     setup = earlier.setup
     seeds = {run.seed for run in earlier.runs}
     options: dict[str, Any] = {
-        "nodes": setup.nodes,
+        "sizes": (setup.nodes,),
         "clients": setup.clients,
         "rate": setup.rate,
         "hold_ns": setup.hold_ns,

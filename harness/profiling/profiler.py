@@ -174,7 +174,8 @@ class Profiler:
 
     def _run(self, pool: Pool[_Slot], slots: Sequence[_Slot], title: str) -> Iterator[tuple[_Slot, Observed]]:
         calls = (
-            (slot, run_cell, Job(self._plan(slot), slot.subject.backend, self._scratch / slot.path)) for slot in slots
+            (slot, run_cell, Job(self._plan(slot), slot.subject.backend, self._scratch / slot.path, self._hold_ns))
+            for slot in slots
         )
         self._listener.work_progress(Work(title, 0, len(slots)))
         for done, (slot, result) in enumerate(pool.run(calls, self._jobs), 1):
@@ -209,7 +210,8 @@ class Profiler:
         if service is None:
             return replace(run, outcome="inconclusive", why="no operation was due; raise --rate or --hold")
         elections = sum(0 <= time_ns < self._hold_ns for time_ns in observed.elections_ns)
-        return replace(run, service=service, elections=elections if subject.knows_leader else None)
+        known_elections = elections if subject.knows_leader else None
+        return replace(run, service=service, impact=observed.impact, elections=known_elections)
 
     def _setup(self, subject: Subject) -> Setup:
         plan = subject.steady

@@ -2,10 +2,10 @@
 
 from collections.abc import Sequence
 from itertools import pairwise
-from statistics import median_high
 from typing import NamedTuple
 
 from harness.record.profile import Service
+from harness.record.quantiles import quantile
 
 PROMPT_PER_LATE = 19
 """Service is normal while there are this many prompt operations for each other one: 95 %."""
@@ -32,13 +32,13 @@ def service_of(operations: Sequence[Due], hold_ns: int, prompt_ns: int) -> Servi
     settled = [one for one in held if one.due_ns >= hold_ns // 2]
     if not settled:
         return None
-    latencies_ns = sorted(one.served_ns - one.due_ns for one in settled if one.served_ns is not None)
+    latencies_ns = [one.served_ns - one.due_ns for one in settled if one.served_ns is not None]
     return Service(
         due=len(settled),
         served=len(latencies_ns),
         prompt=sum(one.is_prompt(prompt_ns) for one in settled),
-        median_ns=median_high(latencies_ns) if latencies_ns else None,
-        p99_ns=latencies_ns[(99 * len(latencies_ns) - 1) // 100] if latencies_ns else None,
+        median_ns=quantile(latencies_ns, 0.5) if latencies_ns else None,
+        p99_ns=quantile(latencies_ns, 0.99) if latencies_ns else None,
         longest_gap_ns=_longest_gap_ns(operations, hold_ns),
         normal_after_ns=_normal_after_ns(held, hold_ns, prompt_ns),
     )

@@ -11,12 +11,13 @@ from harness.api.listener import Listener
 from harness.api.running import default_jobs
 from harness.errors import UserError
 from harness.failures.reproducing.runner import runner_for
-from harness.profiling.profiler import Profiler
+from harness.profiling.profiler import Profiler, Subject
 from harness.profiling.subjects import make_subjects
 from harness.record.profile import HEALTHY, Cell, Profile, write_profiles
-from harness.record.store import new_run_directory
+from harness.record.store import link_latest, new_run_directory
 from harness.runs.checking import index_store
 from harness.workers.interrupt import deferred_interrupts, interruptible
+from reports.wording import count
 
 
 class Request(NamedTuple):
@@ -31,6 +32,8 @@ class Request(NamedTuple):
     backend: str | None = None
     timeout_ns: int | None = None
     jobs: int | None = None
+    sizes: Sequence[int] = ()
+    """Each system is measured with each of these numbers of nodes; by default with its own."""
 
 
 class Page(NamedTuple):
@@ -44,7 +47,7 @@ def make_page(
 ) -> Page:
     """``names`` replace those of the first profiles. Raises UserError, or KeyboardInterrupt if nothing was measured."""
     earlier_backend = stored[0].setup.backend if stored else ""
-    subjects = make_subjects(request.systems, request.backend, request.timeout_ns, request.options, earlier_backend)
+    subjects = _subjects(request, earlier_backend)
     unique = _unique_names([one.name for one in stored] + [one.name for one in subjects], names)
     stored = [replace(profile, name=name) for profile, name in zip(stored, unique, strict=False)]
     for subject, name in zip(subjects, unique[len(stored) :], strict=True):
@@ -57,10 +60,23 @@ def make_page(
         profiles = (*stored, *profiler.profiles())
         with deferred_interrupts():
             write_profiles(directory, profiles)
+            link_latest(directory.parent, directory)
     listener.busy("writing the report")
     for warning in (*_write_page(directory, profiles), *index_store(store)):
         listener.warning(warning)
     return Page(directory, profiles, interrupted)
+
+
+def _subjects(request: Request, earlier_backend: str) -> list[Subject]:
+    subjects = []
+    for nodes in request.sizes or (None,):
+        options = request.options | {"nodes": nodes}
+        for subject in make_subjects(request.systems, request.backend, request.timeout_ns, options, earlier_backend):
+            if len(request.sizes) > 1:
+                size = count(subject.steady.cluster.nodes, "node")
+                subject.name = size if len(request.systems) == 1 else f"{size}: {subject.name}"
+            subjects.append(subject)
+    return subjects
 
 
 def _measure(profiler: Profiler, request: Request, directory: Path, listener: Listener) -> bool:
@@ -80,7 +96,7 @@ def _measure(profiler: Profiler, request: Request, directory: Path, listener: Li
 
 def _unique_names(usual: Sequence[str], given: Sequence[str]) -> list[str]:
     if len(given) > len(usual):
-        raise UserError(f"--name is given {len(given)} times; give it at most once for each profile and --system")
+        raise UserError(f"--name is given {len(given)} times; give it at most once for each profile, --system and size")
     names: list[str] = []
     for name in (*given, *usual[len(given) :]):
         names.append(f"{name} ({len(names) + 1})" if name in names else name)

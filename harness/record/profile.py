@@ -62,6 +62,17 @@ class Service(msgspec.Struct, frozen=True):
         return self.served / self.due
 
 
+class Impact(msgspec.Struct, frozen=True):
+    """The figures that every run reports, by the same definitions. Unlike ``Service``, they include the failover."""
+
+    p99_ns: int | None
+    """It covers the operations that were due in the hold time; None if all of them were refused."""
+    availability: float
+    """The share of the hold time without an outage."""
+    longest_stop_ns: int
+    """The longest stop before the heal, which may be after the hold time."""
+
+
 class CellRun(msgspec.Struct, frozen=True):
     cell: Cell
     seed: int
@@ -76,6 +87,8 @@ class CellRun(msgspec.Struct, frozen=True):
     """Why the run has no figures."""
     kept: str = ""
     """The run's record, relative to the profile's ``directory``, if it was kept."""
+    impact: Impact | None = None
+    """None unless the outcome is ``measured``, and in older profiles."""
 
 
 class Setup(msgspec.Struct, frozen=True):

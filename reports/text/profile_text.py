@@ -18,6 +18,9 @@ COLUMNS = {
     "prompt": "the share of them that succeeded within twice the healthy median (at least the healthy 99th percentile)",
     "median": "the median latency of the served ones, from the scheduled start",
     "vs healthy": "that latency divided by the one without faults",
+    "p99": "the 99th percentile of the latency, over all operations due in the measured time, timeouts included",
+    "available": "the share of the measured time without an outage",
+    "longest stop": "the longest time before the heal in which requests waited and none succeeded",
     "longest gap": "the longest time without a success, in the measured time",
     "normal after": "the time after which 95 % of the operations were prompt",
     "elections": "how many leaders were elected",
@@ -43,6 +46,9 @@ class Figures(NamedTuple):
     normal_after_ns: int | None = None
     elections: int | None = None
     prompt_share: float | None = None
+    p99_ns: int | None = None
+    availability: float | None = None
+    longest_stop_ns: int | None = None
 
 
 def figures_by_cell(profile: Profile) -> dict[Cell, Figures]:
@@ -59,7 +65,7 @@ def _figures(runs: Sequence[CellRun], healthy_ns: int | None) -> Figures:
     if outcome != "measured" or not services:
         return Figures(outcome)
     median_ns = _median(service.median_ns for service in services)
-    return Figures(
+    figures = Figures(
         outcome,
         served_share=median_low(service.served_share for service in services),
         median_ns=median_ns,
@@ -68,6 +74,14 @@ def _figures(runs: Sequence[CellRun], healthy_ns: int | None) -> Figures:
         normal_after_ns=_median(service.normal_after_ns for service in services),
         elections=_median(run.elections for run in runs),
         prompt_share=median_low(service.prompt / service.due for service in services),
+    )
+    impacts = [run.impact for run in runs if run.impact is not None]
+    if not impacts:
+        return figures
+    return figures._replace(
+        p99_ns=_median(impact.p99_ns for impact in impacts),
+        availability=median_low(impact.availability for impact in impacts),
+        longest_stop_ns=_median(impact.longest_stop_ns for impact in impacts),
     )
 
 
@@ -84,6 +98,9 @@ def figure_texts(figures: Figures) -> dict[str, str]:
         "prompt": share(figures.prompt_share),
         "median": UNKNOWN if figures.median_ns is None else span(figures.median_ns),
         "vs healthy": UNKNOWN if figures.slowdown is None else _factor(figures.slowdown),
+        "p99": UNKNOWN if figures.p99_ns is None else span(figures.p99_ns),
+        "available": UNKNOWN if figures.availability is None else share(figures.availability),
+        "longest stop": UNKNOWN if figures.longest_stop_ns is None else span(figures.longest_stop_ns),
         "longest gap": span(figures.longest_gap_ns),
         "normal after": span(figures.normal_after_ns),
         "elections": UNKNOWN if figures.elections is None else str(figures.elections),

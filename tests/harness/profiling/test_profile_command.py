@@ -4,7 +4,7 @@ import io
 import json
 from contextlib import redirect_stderr, redirect_stdout
 from pathlib import Path
-from statistics import median_high
+from statistics import median_low
 from typing import NamedTuple
 
 import pytest
@@ -17,6 +17,7 @@ from harness.profiling.profiler import Profiler
 from harness.record.profile import HEALTHY, QUEUED_PER_CLIENT, Cell
 from harness.record.results import read_results
 from harness.record.rows import RecordedRun
+from harness.text.times import span
 from nemesis.plan import SHORT_BACKLOG
 
 needs_virtual_time = pytest.mark.skipif(bool(why_no_virtual_time()), reason=why_no_virtual_time() or "")
@@ -85,7 +86,7 @@ def torture(words, store):
 
 def stored(store):
     """The directory of the store's only profile, and the profile."""
-    (directory,) = (store / "profile").iterdir()
+    (directory,) = (store / "profile").glob("2*")
     (profile,) = json.loads((directory / "profile.json").read_text())["profiles"]
     return directory, profile
 
@@ -119,7 +120,31 @@ def test_plan_of_a_cell_replays_to_the_same_figures(paused, tmp_path):
     latencies_ns = [row.time_ns - due_ns[row.process, row.seq] for row in successes]
     service = run["service"]
     assert (service["due"], service["served"]) == (len(due_ns), len(latencies_ns))
-    assert service["median_ns"] == median_high(latencies_ns)
+    assert service["median_ns"] == median_low(latencies_ns)
+    operations = replayed.operations
+    begin_s = replayed.faults.start_s[0]
+    held = operations[operations.due_s.between(begin_s, begin_s + 2, inclusive="left")]
+    assert run["impact"] == {
+        "p99_ns": round(1e9 * harness.quantile(held.latency_s, 0.99)),
+        "availability": pytest.approx(1 - replayed.outages.length_s.sum() / 2),
+        "longest_stop_ns": round(1e9 * replayed.outages.length_s.max()),
+    }
+
+
+@pytest.mark.slow
+@pytest.mark.sampled
+def test_one_command_compares_cluster_sizes(tmp_path):
+    done = torture(f"profile --nodes 3,5 --faults kill --on leader {SHORT}", tmp_path)
+    assert done.exit_code == 0, done.out + done.err
+    profiles = json.loads((tmp_path / "profile/latest/profile.json").read_text())["profiles"]
+    assert [(one["name"], one["setup"]["nodes"]) for one in profiles] == [("3 nodes", 3), ("5 nodes", 5)]
+    *_, last_row = (line for line in done.out.splitlines() if line.startswith("kill "))
+    for profile in profiles:
+        impact = profile["runs"][1]["impact"]
+        assert 0.5 < impact["availability"] < 1
+        assert span(impact["p99_ns"]) in last_row
+        assert span(impact["longest_stop_ns"]) in last_row
+    assert max(map(len, done.out.split("\n\n")[2].splitlines())) <= 80
 
 
 @pytest.mark.slow
@@ -132,7 +157,7 @@ def test_stored_profiles_share_a_page_that_names_their_differences(paused, tmp_p
     assert done.exit_code == 0
     assert "nodes: 3 for before, 5 for <b>other</b>" in done.out
     assert "not run" in done.out
-    (page,) = tmp_path.glob("profile/*/report.html")
+    (page,) = tmp_path.glob("profile/2*/report.html")
     assert "&lt;b&gt;other" in page.read_text()
     assert page.with_name("profile.png").stat().st_size > 5000
     assert "Profile of before and" in (tmp_path / "index.html").read_text()
