@@ -67,6 +67,10 @@ class Victim:
         """The processes that faults affect."""
         return [self.process]
 
+    def program(self) -> psutil.Process | None:
+        """The process that the node's command has started, or None if it is gone."""
+        return next(iter(self.members()), None)
+
     def kill(self) -> None:
         """Send SIGKILL, unless the process is gone. Raises NotSupported if that is not permitted."""
         self._send(self.process, psutil.Process.kill)

@@ -109,7 +109,7 @@ def _command_line(options: Mapping[str, Any]) -> str:
         if isinstance(value, Mapping):
             value = [f"{key}={item}" for key, item in value.items()]
         if isinstance(value, list | tuple):
-            values = list(value) if name == "settings" else [",".join(map(str, value)) or "none"]
+            values = list(value) if name in ("settings", "checkers") else [",".join(map(str, value)) or "none"]
         for one in values:
             words += [flags([name]), _spelled(one)]
     return shlex.join(masked_words(words))

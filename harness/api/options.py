@@ -4,12 +4,19 @@ import os
 from collections.abc import Mapping, Sequence
 from typing import Any, TypedDict
 
+import msgspec
+
 from harness.errors import UserError
+from harness.own_files import is_own_file
+from harness.runs.written_code import with_fault_code
+from harness.systems.loading.user_code import stored_checker
 from harness.systems.system import System
 from nemesis.faults import KINDS, Fault
+from nemesis.faults.custom import CUSTOM, NOT_GENERATED
 from nemesis.plan import Plan
 from nemesis.plan.durations import positive_duration
 from nemesis.suggest import did_you_mean
+from nemesis.user_code import UserCode
 
 PathLike = str | os.PathLike[str]
 SystemLike = System | type | PathLike | None
@@ -24,7 +31,9 @@ class Options(TypedDict, total=False):
     """How long the load and the faults last: ``"20s"``, or seconds."""
     faults: str | Sequence[str] | Sequence[Fault] | Sequence[Mapping[str, Any]] | None
     """The kinds of fault to generate, ``"kill,partition"`` or ``"none"``. Or the faults themselves: a list of
-    ``Fault``, or of dicts as in a plan file."""
+    ``Fault``, or of dicts as in a plan file. There, your own fault's class or object can be the ``kind``."""
+    checkers: Sequence[object] | None
+    """Your own checks, beside the system's: functions of ``run``, ``Checker`` classes, or ``"FILE.py:name"``."""
     plan: Plan | PathLike | None
     """A plan or plan file to run instead of a generated one."""
     seed: int | None
@@ -80,6 +89,10 @@ def normalized(options: Mapping[str, Any]) -> dict[str, Any]:
     faults = given.get("faults")
     if faults is not None and all(isinstance(fault, str) for fault in faults):
         given["kinds"] = fault_kinds(given.pop("faults"))
+    elif faults is not None:
+        given["faults"] = list(map(_storable_fault, faults))
+    if "checkers" in given:
+        given["checkers"] = _stored_checkers(given["checkers"])
     if "settings" in given:
         settings = _as_assignments(given["settings"])
         given["settings"] = (settings,) if isinstance(settings, str) else tuple(settings)
@@ -90,6 +103,19 @@ def normalized(options: Mapping[str, Any]) -> dict[str, Any]:
             raise UserError('workload: give a name, or the file of your class as "FILE.py:Class"')
         given["workload"] = os.fspath(given["workload"])
     return given
+
+
+def _stored_checkers(checkers: object) -> tuple[UserCode, ...]:
+    if not isinstance(checkers, list | tuple):
+        raise UserError("checkers: give a list, such as checkers=[my_check]")
+    return tuple(map(stored_checker, checkers))
+
+
+def _storable_fault(fault: Any) -> Any:
+    if not isinstance(fault, Fault | Mapping):
+        raise UserError(f'faults: {fault!r} has no time; write {{"kind": …, "at": "1s", "duration": "2s"}}')
+    fields = msgspec.structs.asdict(fault) if isinstance(fault, Fault) else dict(fault)
+    return fault if isinstance(fields.get("kind", ""), str) else with_fault_code(fields)
 
 
 def _as_assignments(option: Any) -> Any:
@@ -119,6 +145,8 @@ def fault_kinds(names: str | Sequence[str]) -> tuple[str, ...]:
     for kind in kinds:
         if kind == "none":
             raise UserError("'none' cannot be combined with other faults")
+        if kind == CUSTOM or is_own_file(kind):
+            raise UserError(f"--faults {kind}: {NOT_GENERATED}")
         if kind not in KINDS:
             raise UserError(
                 f"unknown kind of fault {kind!r}{did_you_mean(kind, KINDS)}; the kinds are {', '.join(KINDS)}"
@@ -128,5 +156,5 @@ def fault_kinds(names: str | Sequence[str]) -> tuple[str, ...]:
 
 def flags(names: Sequence[str]) -> str:
     """Normalized option names as the command line spells them, for messages."""
-    spelled = {"kinds": "faults", "settings": "set"}
+    spelled = {"kinds": "faults", "settings": "set", "checkers": "checker"}
     return ", ".join("--" + spelled.get(name, name).removesuffix("_ns").replace("_", "-") for name in names)

@@ -30,6 +30,7 @@ from harness.systems.system import System
 from harness.workers.time_limit import loading
 from harness.workloads.specified.loading import is_state_machine
 from nemesis.plan import Plan, SystemUsed
+from nemesis.user_code import UserCode
 
 SET_BY_PLAN = "the plan already sets this; change it in the plan, or leave out --plan"
 PAXOS_ONLY = ("deployment", "reads", "mutant", "value_bytes", "disk")
@@ -55,6 +56,10 @@ def task_maker(
     campaign: bool = False,
 ) -> TaskMaker:
     """Return the source of tasks. A system file is read once, so edits do not affect a running campaign."""
+    if "checkers" in given:
+        usual = _without(given, "checkers")
+        usual_task = task_maker(system, usual, listener, backend=backend, simulated=simulated, campaign=campaign)
+        return lambda seed: _with_checkers(usual_task(seed), given["checkers"])
     named = _system_spec(system)
     if "plan" in given or "faults" in given:
         # In a campaign, the seed option is the first of many seeds, which replace that of the plan.
@@ -62,6 +67,14 @@ def task_maker(
         return lambda seed: _task(plan if seed is None else replace(plan, seed=seed), generated=False)
     make_task: TaskMaker = plugin_named(named).tasks(named, given, backend, simulated)
     return make_task
+
+
+def _with_checkers(task: Task, checkers: tuple[UserCode, ...]) -> Task:
+    """They replace the plan's checkers of the same names."""
+    plan = task.plan or task.frame.base
+    names = {checker.name for checker in checkers}
+    plan = replace(plan, checkers=(*(old for old in plan.checkers if old.name not in names), *checkers))
+    return replace(task, plan=plan) if task.plan else replace(task, frame=replace(task.frame, base=plan))
 
 
 def black_box_tasks(named: str | SystemUsed, given: dict[str, Any], backend: str | None, simulated: bool) -> TaskMaker:

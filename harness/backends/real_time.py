@@ -16,6 +16,7 @@ from typing import Any, ClassVar, Generic, TypeVar
 import psutil
 
 from harness.backends.contract import BackendError, Note, RunDisturbed, WatchedEvent
+from harness.backends.custom_faults import CustomFaults
 from harness.backends.link_proxy import ProxyConnection
 from harness.backends.mapped_files import files_in_use
 from harness.backends.observers.processes import process_check
@@ -24,7 +25,7 @@ from harness.backends.open_files import with_redirected_output
 from harness.errors import HarnessFault
 from harness.ipc import procfs
 from nemesis.backend_interface import AgentView, Evidence, LinkRule, MemberChange, NotSupported
-from nemesis.faults import KINDS, Parameter, steps_as
+from nemesis.faults import KINDS, Fault, Parameter, steps_as
 from nemesis.faults.disks import AFFECTED_CALLS, DiskCondition
 from nemesis.faults.steps import Active, Slowdown
 from nemesis.plan import MILLISECOND, SECOND
@@ -99,6 +100,7 @@ class RealTimeBackend(Generic[AnyMember]):
         self._nodes = members
         self._watched: frozenset[str] = frozenset()
         self._faults = ProcessFaults()
+        self._custom_faults = CustomFaults()
         self._watches: list[Watch] = []
         self._links_on: set[int] = set()
         self._proxy: ProxyConnection | None = None
@@ -227,7 +229,7 @@ class RealTimeBackend(Generic[AnyMember]):
         pid = self._root_pid()
         if pid is None:
             return set()
-        held = self._faults.held_nodes()
+        held = {*self._faults.held_nodes(), *self._custom_faults.held_nodes()}
         victims = [node.victim for node in self._nodes if node.name in held]
         stopped = set()
         with suppress(OSError, psutil.Error):  # the next look will do
@@ -299,6 +301,15 @@ class RealTimeBackend(Generic[AnyMember]):
 
     def unslow(self, fault: int, kind: str, agents: list[int]) -> Evidence:
         return steps_as(kind, Slowdown).end(self._faults, fault)
+
+    def inject_custom(self, index: int, fault: Fault, agents: list[int]) -> Evidence:
+        self.listen()
+        victims = (self._victim_of(node, fault.process) for node in self._select(agents))
+        return self._custom_faults.inject(index, fault, [victim for victim in victims if victim is not None])
+
+    def heal_custom(self, index: int) -> Evidence:
+        self._custom_faults.heal(index)
+        return {}
 
     def damage_memory(self, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
         raise NotSupported(NO_MEMORY)

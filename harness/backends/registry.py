@@ -9,6 +9,7 @@ from harness.backends.entry import BackendEntry
 from harness.backends.probe.abilities import why_no_boxes, why_no_virtual_time
 from harness.errors import UserError
 from harness.plugins.registry import PLUGINS
+from nemesis.faults.custom import NEEDS_REAL_TIME, has_custom_fault
 from nemesis.plan import Plan
 from nemesis.suggest import did_you_mean
 
@@ -70,6 +71,9 @@ def find_backend(plan: Plan, name: str | None = None) -> BackendEntry:
     fitting = backends_for(plan)
     for entry in fitting:
         if name in (None, entry.name, entry.short_name):
+            if entry.deterministic and has_custom_fault(plan.faults):
+                advice = f"use torture run --backend {fitting[0].name}"
+                raise UserError(f"backend {entry.name} cannot run this plan: {NEEDS_REAL_TIME}; {advice}")
             return entry
     choices = " or ".join(entry.name for entry in fitting)
     if name in BACKENDS and plan.steps:

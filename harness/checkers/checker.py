@@ -1,4 +1,4 @@
-"""The contract for your own checkers. List them in ``System.checkers``; they run after every run, on every backend."""
+"""The contract for your own checkers. List them in ``System.checkers`` or in the option ``checkers``."""
 
 from collections.abc import Iterable
 

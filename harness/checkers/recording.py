@@ -12,6 +12,7 @@ import msgspec
 
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
+from harness.checkers.latencies import due_latencies_ns
 from harness.checkers.linearizability.history import freeze, show_value
 from harness.record.log_lines import LogLine
 from harness.record.results import Coverage, Violation
@@ -19,6 +20,7 @@ from harness.record.rows import FaultEvent, client_name, joint_evidence, with_fi
 from harness.text.lists import joined
 from harness.text.times import instant
 from harness.workloads.specified import calls
+from nemesis.faults.custom import CUSTOM
 from nemesis.faults.evidence import took_effect
 from nemesis.triggers.single_call import CALL
 from nemesis.wording.injected_faults import processes_of, silences_connections, special_wording, what_happened
@@ -111,7 +113,7 @@ class InjectedFault(msgspec.Struct, frozen=True):
     everywhere: bool = False
     """Whether the fault hit every node. Always False in a single-node cluster."""
     action: str = ""
-    """The name of an operator action."""
+    """The name of an operator action, or of your own fault."""
     process: str = ""
     """The fault's field ``process``, if it hit only one process of each node."""
     silences: bool = False
@@ -123,7 +125,7 @@ class InjectedFault(msgspec.Struct, frozen=True):
 
     @property
     def label(self) -> str:
-        return f"action `{self.action}`" if self.action else self.kind
+        return f"{self.kind} `{self.action}`" if self.action else self.kind
 
     @property
     def time_ns(self) -> int:
@@ -192,6 +194,11 @@ class Recording:
         """All client operations, in the order in which they started."""
         return [self.operation(call) for call in self._case.calls]
 
+    @cached_property
+    def latencies_ns(self) -> list[int]:
+        """The latencies that the reported percentiles cover. They count from when each operation was due."""
+        return [latency_ns for _, latency_ns in due_latencies_ns(self._case)]
+
     def operation(self, call: Call) -> Op:
         zero_ns = self._case.started_ns
         return Op(
@@ -241,7 +248,7 @@ class Recording:
 
     def _action_name(self, row: FaultEvent) -> str:
         planned = self._case.plan.faults
-        if row.kind == "action" and row.is_planned and row.fault < len(planned):
+        if row.kind in ("action", CUSTOM) and row.is_planned and row.fault < len(planned):
             return str(planned[row.fault].params.get("name", ""))
         return ""
 

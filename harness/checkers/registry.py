@@ -77,7 +77,9 @@ def judge(run: RecordedRun, plan: Plan) -> tuple[CheckResult, ...]:
 
 
 def check_case(case: Case) -> tuple[CheckResult, ...]:
-    return with_unmasked_checks(case.run.directory, tuple(plugin_for(case.plan).check(case)))
+    results = tuple(plugin_for(case.plan).check(case))
+    results += tuple(user_checkers.check_planned(case, taken=[result.name for result in results]))
+    return with_unmasked_checks(case.run.directory, results)
 
 
 def check_black_box(case: Case, without: Collection[str] = ()) -> tuple[CheckResult, ...]:

@@ -88,6 +88,13 @@ plan_options = option_group(
     click.option(
         "--plan", type=FILE, help="Run this plan instead of generating one. With --system, a list of faults is enough."
     ),
+    click.option(
+        "--checker",
+        "checkers",
+        metavar="FILE.py:NAME",
+        multiple=True,
+        help="Also check each run with this function or Checker class. May be repeated.",
+    ),
 )
 campaign_options = option_group(
     click.option(
@@ -122,7 +129,7 @@ paxos_options = option_group(deployment_option, reads_option, mutant_option)
 SUMMARY = "harness.make_torture.driver:torture_system"
 """It runs this command and `torture simulate` as its parts."""
 SECTIONS = {
-    "System": "--system --set --nodes --backend",
+    "System": "--system --set --nodes --backend --checker",
     "Load": "--workload --clients --rate --keys --mix",
     "Faults": "--duration --faults --strategy --seed --plan",
     "Campaign (many runs)": "--runs --for --jobs --known --continue --inherit-options --cluster",

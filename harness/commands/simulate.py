@@ -27,7 +27,7 @@ LOCKSTEP_CANDIDATES = 20
 
 
 SECTIONS = {
-    "System": "--system --set --nodes",
+    "System": "--system --set --nodes --checker",
     "Campaign": "--for --runs --jobs --seed --continue --inherit-options --cluster --repeat-all",
     "Findings": "--fail-fast --known --shrink-for --explain",
     "Load": "--workload --clients --rate --keys --mix",

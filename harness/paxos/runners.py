@@ -22,7 +22,7 @@ from harness.failures.reproducing.runner import HANG_S, Attempt, Runner, Tactics
 from harness.findings.symptoms import Failure
 from harness.paxos.oracles.situations import SITUATIONS
 from harness.paxos.system import make_parts
-from harness.record.results import Verdict, Violation
+from harness.record.results import Verdict, Violation, worst
 from harness.record.store import environment, write_environment, write_plan
 from harness.workers.time_limit import Hang, time_limit
 from nemesis.plan import MILLISECOND, Plan
@@ -120,24 +120,30 @@ def _has_users_bug(plan: Plan) -> bool:
     return plan.mutant is not None and ":" in plan.mutant.id
 
 
-def _attempt_within(limit_s: float, run: Callable[[Plan], SimulatedRun], plan: Plan) -> Attempt:
+def _attempt_within(limit_s: float, run: Callable[..., SimulatedRun], plan: Plan) -> Attempt:
     try:
         with time_limit(limit_s):
-            return _attempt_of(run(plan))
+            return _attempt_of(plan, run(plan, record=bool(plan.checkers)))
     except Hang:
         sentence = f"the schedule did not end within {limit_s:g} s of running time"
         return Attempt("harness/hang", sentence, verdict=Verdict.FAIL)
 
 
-def _attempt_of(run: SimulatedRun) -> Attempt:
-    first = run.violations[0] if run.violations else None
+def _attempt_of(plan: Plan, run: SimulatedRun) -> Attempt:
+    from harness.paxos.simulated_run import own_checks, violations_of
+
+    checks = own_checks(plan, run)
+    violations = violations_of(run, checks)
+    first = violations[0] if violations else None
+    undecided = [check for check in checks if check.verdict is not Verdict.PASS and not check.not_tested]
+    remark = "; ".join(f"{check.name}: {check.summary}" for check in undecided) or run.remark
     return Attempt(
         rule=first.rule if first else "",
-        sentence=first.sentence if first else run.remark,
+        sentence=first.sentence if first else remark,
         time_ns=first.time_ns if first else 0,
         operations=run.commands,
-        violations=first_of_each_rule(run.violations),
-        verdict=Verdict.FAIL if first else Verdict.PASS,
+        violations=first_of_each_rule(violations),
+        verdict=Verdict.FAIL if first else worst([check.verdict for check in undecided]),
         digest=run.digest,
         events=run.steps,
         reached=dict.fromkeys(run.situations, 1),

@@ -28,6 +28,7 @@ from harness.failures.reproducing.shrinking.moves import (
     without_one_fault,
 )
 from harness.paxos.backends.simulated.simulation import Simulation
+from harness.paxos.simulated_run import own_checks, violations_of
 from harness.paxos.step_shrinking import reduce_steps
 from harness.workers.time_limit import Hang, time_limit
 from nemesis.draws import Draw, below, between, choice, sample, stream
@@ -99,8 +100,11 @@ class SimulatorTactics:
         try:
             with time_limit(limit_s):
                 parts = CORRECT if clean else None
-                simulation = Simulation(plan, parts=parts, as_recorded=self._as_recorded, stop_at_first=True)
+                simulation = Simulation(
+                    plan, parts=parts, as_recorded=self._as_recorded, stop_at_first=True, record=bool(plan.checkers)
+                )
                 run = simulation.run()
+                run.violations = run.violations or violations_of(run, own_checks(plan, run))
         except Hang:
             return Attempt("harness/hang", f"the schedule did not end within {limit_s:g} s of running time")
         except (*NOT_THE_TESTED_CODE, MutantError):

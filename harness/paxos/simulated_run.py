@@ -1,16 +1,21 @@
 """Records a simulated run, and checks it from its run directory like any other."""
 
+from collections.abc import Iterable
 from pathlib import Path
 
 import msgspec
 
-from harness.checkers.case import SEEN
+from harness.checkers.blackbox import user_checkers
+from harness.checkers.case import SEEN, Case
+from harness.checkers.coverage import derive_verdict
 from harness.checkers.outages import service_return
 from harness.paxos.backends.simulated.simulation import SimulatedRun, simulate
-from harness.record.results import Results
-from harness.record.rows import UNPLANNED, FaultEvent
+from harness.paxos.checkers.registry import CHECKERS
+from harness.record.results import CheckResult, Results, Violation
+from harness.record.rows import UNPLANNED, FaultEvent, RecordedRun
 from harness.record.store import add_faults, environment, write_environment, write_plan, write_rows
 from harness.runs.checking import check_run
+from harness.temporary import TemporaryDirectory
 from nemesis.plan import Plan
 
 
@@ -30,14 +35,25 @@ def write_lockstep_run(plan: Plan, directory: Path) -> Results:
     return _write(plan, run_in_lockstep(plan, record=True), directory, backend="lockstep")
 
 
-def _write(plan: Plan, run: SimulatedRun, directory: Path, **facts: str) -> Results:
+def own_checks(plan: Plan, run: SimulatedRun) -> list[CheckResult]:
+    """The results of the plan's ``checkers``. They read a run directory, so the run must have a recording."""
+    if not plan.checkers:
+        return []
+    with TemporaryDirectory() as directory:
+        _write_record(plan, run, directory)
+        case = Case(RecordedRun(directory), plan)
+        taken = [name for name, _, _ in CHECKERS]
+        return [derive_verdict(check) for check in user_checkers.check_planned(case, taken)]
+
+
+def violations_of(run: SimulatedRun, checks: Iterable[CheckResult]) -> list[Violation]:
+    """Those that the simulator has seen come first."""
+    return [*run.violations, *(violation for check in checks for violation in check.violations)]
+
+
+def _write_record(plan: Plan, run: SimulatedRun, directory: Path) -> None:
     assert run.recording is not None
-    facts |= {"digest": run.digest, "rule": "", "sentence": ""}
-    if run.violations:
-        first = run.violations[0]
-        facts |= {"rule": first.rule, "sentence": first.sentence}
     write_plan(directory, plan)
-    write_environment(directory, environment() | facts)
     clients = sorted(run.recording.clients.items())
     evidence: dict[str, object] = {"clients": clients}
     if run.service_return:
@@ -45,6 +61,15 @@ def _write(plan: Plan, run: SimulatedRun, directory: Path, **facts: str) -> Resu
     summary = FaultEvent(run.duration_ns, "note", UNPLANNED, "simulated", (), evidence)
     faults = [*run.recording.faults, *run.unstarted, summary]
     write_rows(directory, run.recording.history, faults, run.recording.events)
+
+
+def _write(plan: Plan, run: SimulatedRun, directory: Path, **facts: str) -> Results:
+    facts |= {"digest": run.digest, "rule": "", "sentence": ""}
+    if violations := violations_of(run, own_checks(plan, run)):
+        first = violations[0]
+        facts |= {"rule": first.rule, "sentence": first.sentence}
+    write_environment(directory, environment() | facts)
+    _write_record(plan, run, directory)
     results = check_run(directory)
     shown = {violation.rule for check in results.checks for violation in check.violations}
     hidden = [violation for violation in run.violations if violation.rule not in shown]

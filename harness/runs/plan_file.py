@@ -24,6 +24,7 @@ from harness.own_files import file_of, is_own_file, name_of
 from harness.runs.bundle_file import is_bundle, unpack_bundle
 from harness.runs.stored_code import announce_code
 from harness.runs.system_plan import PlanOptions, base_plan, processor_counts, system_used
+from harness.runs.written_code import with_copied_code
 from harness.stored.plans import open_plan
 from harness.systems.loading.find import defines_machine, load, named
 from harness.systems.loading.from_plan import system_used as with_located_workload
@@ -149,6 +150,7 @@ def without_defaults(fields: PlanJson, defaults: PlanJson) -> PlanJson:
 
 def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: str) -> PlanJson:
     """Lay the ``written`` plan over the defaults of its system. It is not validated yet, so it may have any shape."""
+    written = with_copied_code(written, folder)
     stored = written.get("system")
     if stored is None and not asked.system:
         return written

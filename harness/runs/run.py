@@ -25,6 +25,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.backends.contract import Backend, CannotRun, LimitReached, ListsProcesses, MeasuresCoverage, Reseeds
+from harness.backends.custom_faults import CustomFaultError
 from harness.backends.entry import BackendEntry
 from harness.backends.memory import memory_directory
 from harness.backends.probe.abilities import require_linux
@@ -51,6 +52,7 @@ from harness.runs.watchdog import Aborted, Watchdog
 from harness.systems.loading.secret_values import collecting_given_secrets, secrets_of
 from nemesis.backend_interface import UNPLANNED, Evidence
 from nemesis.faults.clients import ClientHost
+from nemesis.faults.custom import CustomFaultHost
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan, longest_operation_ns, scaled, validate
 from nemesis.recovery.deadline import Deadline
@@ -328,7 +330,10 @@ class Run:
                         self._run_phase(self._heal_rest)
                     self._run_phase(self._stop)
             finally:
-                self._close()
+                try:
+                    self._heal_custom_faults()
+                finally:
+                    self._close()
         self._note_interrupt()
         if self.disturbances.disk_was_full:
             self._fail(f"{NO_SPACE[0]}: {self.directory}; free some disk space in the store")
@@ -363,6 +368,16 @@ class Run:
         except (Aborted, Exception) as error:
             if not self.watchdog.aborted:  # after an abort, errors are its consequences
                 self._note_error(error)
+
+    def _heal_custom_faults(self) -> None:
+        """A run that was cut short has skipped its heal. Unlike other faults, a user's may outlast the nodes."""
+        if not isinstance(self.backend, CustomFaultHost):
+            return
+        for index in reversed(self.scheduler.active()):
+            try:
+                self.backend.heal_custom(index)
+            except CustomFaultError as error:
+                self._fail(f"faults[{index}] could not be healed: {error}")
 
     def _close(self) -> None:
         try:

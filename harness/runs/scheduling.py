@@ -22,6 +22,7 @@ from harness.systems.loading.hooks import client_nodes, has_hook, images_of, tru
 from harness.systems.system import Cluster, Node, System, defines_leader, replaces_nodes
 from harness.workloads.catalogue import specified_workload
 from nemesis.faults import KINDS, KINDS_ON_CHILD, KindsWhere, Trait, kinds_with
+from nemesis.faults.custom import CUSTOM, NOT_GENERATED
 from nemesis.faults.messages import WITHIN
 from nemesis.faults.processes import ProcessHost
 from nemesis.faults.verify import VERIFY
@@ -154,7 +155,7 @@ def impossible_kinds(
 
     On a single node, a ``requested`` link fault acts between the node's processes.
     """
-    why = {VERIFY: "it is a step of a plan, not a fault"}
+    why = {VERIFY: "it is a step of a plan, not a fault", CUSTOM: NOT_GENERATED}
     if nodes == 1:
         links = (kind.name for kind in KINDS.values() if kind.device == "link")
         why |= dict.fromkeys(links, "a single node has no links to others; use --nodes")

@@ -2,6 +2,7 @@
 
 import shlex
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -10,6 +11,7 @@ import msgspec
 from harness.own_files import file_of, is_own_file
 from harness.systems.loading.find import admit_system
 from harness.systems.loading.from_plan import named_system, system_used
+from harness.systems.loading.user_code import admit_code
 from harness.trust import admit, admit_file, remember_admitted
 from nemesis.plan import Plan
 
@@ -32,10 +34,22 @@ def announce_code(written: dict[str, Any], path: Path | str, *, own_system: bool
     mutant = written.get("mutant")
     if isinstance(mutant, dict) and (mutant.get("texts") or ".py" in str(mutant.get("id"))):
         sources.append(str(mutant.get("id")))
+    sources += dict.fromkeys(_named_faults_and_checkers(written))
     if sources:
         names = ", ".join(map(repr, sources))
         print(f"note: {path} runs code ({names}) with your rights; use only plans that you trust", file=sys.stderr)
     return written
+
+
+def _named_faults_and_checkers(written: dict[str, Any]) -> Iterator[str]:
+    faults = [fault for fault in _as_list(written.get("faults")) if isinstance(fault, dict)]
+    yield from filter(is_own_file, (str(fault.get("kind")) for fault in faults))
+    for code in filter(None, (*(fault.get("code") for fault in faults), *_as_list(written.get("checkers")))):
+        yield str(code.get("name") if isinstance(code, dict) else code)
+
+
+def _as_list(value: object) -> list[Any]:
+    return value if isinstance(value, list) else []
 
 
 def remember_code(plan: Plan) -> None:
@@ -56,6 +70,8 @@ def admit_plan(plan: Plan) -> None:
 
 def _admit_inputs(plan: Plan) -> None:
     """Arguments can name any program, as those of the system ``maelstrom`` do."""
+    for code in filter(None, (*plan.checkers, *(fault.code for fault in plan.faults))):
+        admit_code(code)
     used = named_system(plan)
     if used.arguments:
         admit(f"the arguments {shlex.join(used.arguments)!r}", "arguments", used.name, *used.arguments)

@@ -22,7 +22,7 @@ __all__ = ["ALL_CLIENTS", "KINDS", "TARGETS", "Device", "Fault", "Kind", "Parame
 _MODULES = (
     "kill", "pause", "stutter", "hog", "power", "partition", "delay", "drop", "duplicate", "reorder", "throttle",
     "corrupt", "wipe", "disk_full", "sync_error", "slow_sync", "io_error", "clock_jump", "clock_drift", "members",
-    "rot", "clients", "processes", "interference", "interleave", "client_reset", "verify",
+    "rot", "clients", "processes", "interference", "interleave", "client_reset", "verify", "custom",
 )  # fmt: skip
 
 

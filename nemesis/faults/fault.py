@@ -5,8 +5,11 @@ from typing import Literal
 import msgspec
 
 from nemesis.backend_interface import Parameter
+from nemesis.user_code import UserCode
 
-Device = Literal["process", "link", "disk", "clock", "members", "memory", "clients", "lifecycle", "simulation"]
+Device = Literal[
+    "process", "link", "disk", "clock", "members", "memory", "clients", "lifecycle", "simulation", "custom"
+]
 LONGEST_NS = 10_000_000_000
 """The upper limit of every time parameter. Only a clock jump that a user asks for may be larger."""
 UNTIL_THE_END = -1
@@ -17,7 +20,7 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     """One fault of a plan. Exactly one of ``at_ns`` and ``trigger`` is set."""
 
     kind: str
-    """The kind of fault, such as `kill` or `partition`."""
+    """The kind of fault, such as `kill` or `partition`, or your own as `FILE.py:Class`."""
     target: str = "one"
     """The nodes that the fault affects."""
     at_ns: int | None = None
@@ -82,6 +85,8 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     """
     stage: int = 0
     """The faults of an episode that have the same stage share a trigger. It is armed when the stage before has fired."""
+    code: UserCode | None = None
+    """The code of a `custom` fault. It is set for you if `kind` is `FILE.py:Class`."""
 
 
 class ParameterSpec(msgspec.Struct, frozen=True):

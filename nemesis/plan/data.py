@@ -14,6 +14,7 @@ from nemesis.faults import Fault
 from nemesis.plan.client_script import Call
 from nemesis.plan.clockless_steps import Step
 from nemesis.plan.reproducer import Reproducer
+from nemesis.user_code import UserCode
 from paxos_impl import defaults
 
 PLAN_VERSION = 2
@@ -452,6 +453,8 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     disk: Disk = Disk()
     faults: tuple[Fault, ...] = ()
     """The faults to inject."""
+    checkers: tuple[UserCode, ...] = ()
+    """Your own checks, beside the system's. Write each as `"FILE.py:name"`."""
     mutant: Plant | None = None
     """The planted bug, as set by ``--mutant``."""
     client_links_faulty: bool = False

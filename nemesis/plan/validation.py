@@ -21,6 +21,7 @@ from nemesis.faults import (
     kinds_with,
 )
 from nemesis.faults.clock_dates import date_ns
+from nemesis.faults.custom import CUSTOM
 from nemesis.faults.disk_full import SHORT_WRITE, THIS_CALL
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.faults.messages import WITHIN
@@ -373,6 +374,8 @@ def _fault(where: str, fault: Fault, plan: Plan, members: Members) -> Iterator[s
     kind = KINDS.get(fault.kind)
     if kind is None:
         yield f"{where}.kind: {unknown_name('fault', fault.kind, KINDS)}"
+    if (fault.kind == CUSTOM) != (fault.code is not None):
+        yield f"{where}.kind: for your own fault, write FILE.py:Class, and leave out code"
     yield from _fault_start(where, fault, plan, members)
     if fault.duration_ns < UNTIL_THE_END:
         yield f"{where}.duration_ns: must be at least 0, or -1 (until the final heal), not {fault.duration_ns}"

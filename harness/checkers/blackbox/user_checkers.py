@@ -1,4 +1,4 @@
-"""Run the checkers that a system file lists in ``checkers``. Each one becomes a check of its own in the verdict."""
+"""Run the checkers that a system file or a plan lists in ``checkers``. Each becomes a check of its own in the verdict."""
 
 import inspect
 import traceback
@@ -19,6 +19,7 @@ from harness.redaction.masking import Mask
 from harness.systems.loading.declared import checker_name
 from harness.systems.loading.from_plan import system_of
 from harness.systems.loading.secret_values import secrets_of
+from harness.systems.loading.user_code import loaded
 
 
 def check_all(case: Case, taken: Iterable[str]) -> Iterator[CheckResult]:
@@ -37,13 +38,29 @@ def check_all(case: Case, taken: Iterable[str]) -> Iterator[CheckResult]:
         why = f"the system cannot be loaded: {error}"
     used = set(taken)
     for checker in checkers:
-        name = _unused(checker_name(checker), used)
-        for result in _run(checker, name, case):
-            result = replace(result, name=_unused(result.name, used))
-            used.add(result.name)
-            yield masked_result(result, Mask(secrets_of(case.plan)))
+        yield from _results(checker, case, used)
     for name in sorted(set(names) - set(map(checker_name, checkers))):
         yield CheckResult(name, Verdict.INCONCLUSIVE, f"the checker did not run because {why}")
+
+
+def check_planned(case: Case, taken: Iterable[str]) -> Iterator[CheckResult]:
+    """Like ``check_all``, for the plan's own checkers."""
+    used = set(taken)
+    for code in case.plan.checkers:
+        try:
+            checker = loaded(code)
+        except UserError as error:
+            yield CheckResult(_unused(code.name, used), Verdict.INCONCLUSIVE, f"the checker did not run: {error}")
+        else:
+            yield from _results(checker, case, used)
+
+
+def _results(checker: Any, case: Case, used: set[str]) -> Iterator[CheckResult]:
+    """Adds their names to ``used``."""
+    for result in _run(checker, _unused(checker_name(checker), used), case):
+        result = replace(result, name=_unused(result.name, used))
+        used.add(result.name)
+        yield masked_result(result, Mask(secrets_of(case.plan)))
 
 
 def _unused(name: str, used: set[str]) -> str:
@@ -55,7 +72,7 @@ def _unused(name: str, used: set[str]) -> str:
 def _run(checker: Any, name: str, case: Case) -> list[CheckResult]:
     """The checker's result. If it raises after a violation, the violation counts and a second result has the error."""
     text = checker.__doc__ if checker.__doc__ != Checker.__doc__ else ""
-    about = inspect.cleandoc(text or "A checker from the system file.").partition("\n")[0]
+    about = inspect.cleandoc(text or "Your own checker.").partition("\n")[0]
     violations: list[Violation] = []
     errors: list[CheckResult] = []
     run = Recording(case)

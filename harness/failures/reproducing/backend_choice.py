@@ -6,6 +6,7 @@ from harness.backends.registry import backends_for, find_backend, recorded_backe
 from harness.errors import UserError
 from harness.record.results import SHRUNK_RUN
 from harness.record.store import read_environment
+from nemesis.faults.custom import has_custom_fault
 from nemesis.plan import Plan
 
 
@@ -23,6 +24,8 @@ def search_backend(plan: Plan, record: Path | None = None, asked: str | None = N
     if asked is not None:
         return named_backend(plan, asked)
     simulator = next((entry for entry in backends_for(plan) if entry.own_loop), None)
+    if has_custom_fault(plan.faults):
+        simulator = None
     facts = {} if record is None else read_environment(record) or read_environment(record / SHRUNK_RUN)
     if simulator is None and not facts and plan.reproducer is not None:
         return named_backend(plan, plan.reproducer.backend)
@@ -33,5 +36,5 @@ def deterministic_backend(plan: Plan) -> str:
     """Choose the backend for ``torture simulate``. Raises UserError if the system has no deterministic one."""
     for entry in backends_for(plan):
         if entry.deterministic:
-            return entry.name
+            return named_backend(plan, entry.name)
     raise UserError("no deterministic backend can run this system; use `torture run --runs N` for a real-time campaign")

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
+from harness.errors import UserError
 from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation
 from harness.paxos.explaining.account import Account, Narrator
 from harness.paxos.explaining.broken_step import explain_step
@@ -11,6 +12,7 @@ from harness.paxos.explaining.replay import follow, observe
 from harness.paxos.explaining.stall import Stall, explain_stall
 from harness.record.results import Violation
 from harness.record.rows import Operation
+from nemesis.faults.custom import NEEDS_REAL_TIME, has_custom_fault
 from nemesis.plan import Plan
 
 _STALL_RULES = (
@@ -43,6 +45,8 @@ class Replayed(NamedTuple):
 
 def replay_failure(plan: Plan, wanted: Violation, zero_ns: int, progress: Callable[[str], None]) -> Replayed:
     """Explain the first violation, which later ones follow from. Of several stalls, ``wanted`` is preferred."""
+    if has_custom_fault(plan.faults):
+        raise UserError(f"{NEEDS_REAL_TIME}.")
     progress("replay 1: finding the first broken rule")
     simulation = Simulation(plan)
     run = simulation.run()

@@ -9,6 +9,7 @@ import inspect
 import pickle
 import sys
 from pathlib import Path
+from typing import Any
 
 from harness.errors import UserError
 from harness.redaction.arguments import concealed_arguments
@@ -31,7 +32,7 @@ def stored(system: System | type[System]) -> SystemUsed:
     plain = vars(instance).keys() <= _STANDARD_STATE and kind.__init__ is System.__init__
     if plain and _is_loadable(kind, file):
         return SystemUsed(f"{file}:{kind.__name__}", arguments, file.read_text("utf-8-sig"), settings=settings)
-    return SystemUsed(kind.name or kind.__name__, arguments, settings=settings, pickled=_pickled(instance))
+    return SystemUsed(kind.name or kind.__name__, arguments, settings=settings, pickled=to_pickle(instance))
 
 
 def _instance(system: System | type[System]) -> System:
@@ -55,34 +56,43 @@ def _is_loadable(kind: type[System], file: Path) -> bool:
     return file.suffix == ".py" and file.is_file() and getattr(module, kind.__name__, None) is kind
 
 
-def _pickled(instance: System) -> str:
+def to_pickle(value: Any) -> str:
+    """Pickle an object, class or function with the code of its module, and without secrets. Raises UserError."""
     import cloudpickle
 
-    module = inspect.getmodule(type(instance))
+    owner: Any = value if inspect.isclass(value) or inspect.isfunction(value) else type(value)
+    module = inspect.getmodule(owner)
     by_value = module is not None and module.__name__ != "__main__" and not module.__name__.startswith("harness.")
     try:
         if by_value:
             cloudpickle.register_pickle_by_value(module)
         paths = [str(Path(path).resolve()) for path in sys.path]
-        return base64.b64encode(pickle.dumps((sys.version_info[:2], paths, dumps_without_secrets(instance)))).decode()
+        return base64.b64encode(
+            pickle.dumps((sys.version_info[:2], paths, dumps_without_secrets(value, owner)))
+        ).decode()
     except (pickle.PicklingError, TypeError, ValueError) as error:
         raise UserError(
-            f"{type(instance).__name__} cannot be sent to the clients' process: {error}; create connections, locks and "
-            "files in connect(), not in the object or in globals that it uses"
+            f"{owner.__name__} cannot be sent to other processes: {error}; create connections, locks and files in a "
+            "method such as connect(), not in the object or in globals that it uses"
         ) from error
     finally:
         if by_value:
             cloudpickle.unregister_pickle_by_value(module)
 
 
+def from_pickle(pickled: str) -> Any:
+    """Load what ``to_pickle`` has returned. This executes code, which may raise anything."""
+    version, paths, data = pickle.loads(base64.b64decode(pickled))
+    if version != sys.version_info[:2]:
+        raise ValueError(f"it was stored by Python {version[0]}.{version[1]}")
+    sys.path += [path for path in paths if path not in sys.path]  # for the modules that it imports
+    return loads_with_secrets(data)
+
+
 def unpickled(used: SystemUsed) -> System:
     """Load the pickled system of a plan. Raises UserError if it cannot be loaded in this process."""
     try:
-        version, paths, data = pickle.loads(base64.b64decode(used.pickled))
-        if version != sys.version_info[:2]:
-            raise ValueError(f"it was stored by Python {version[0]}.{version[1]}")
-        sys.path += [path for path in paths if path not in sys.path]  # for the modules that it imports
-        system: System = loads_with_secrets(data)
+        system: System = from_pickle(used.pickled)
     except UserError:
         raise
     except Exception as error:

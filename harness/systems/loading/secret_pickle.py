@@ -22,14 +22,15 @@ from harness.systems.containers.compose.variables import Variables, usage_of, va
 _ENVIRONMENT = "os.environ"
 
 
-def dumps_without_secrets(system: object) -> bytes:
+def dumps_without_secrets(value: object, owner: type) -> bytes:
+    """``owner`` is the class or function whose source shows which secrets ``value`` may hold."""
     import cloudpickle
 
     class Pickler(cloudpickle.Pickler):  # type: ignore[misc]
-        persistent_id = staticmethod(_Concealer(type(system)).stand_in)
+        persistent_id = staticmethod(_Concealer(owner).stand_in)
 
     stream = io.BytesIO()
-    Pickler(stream).dump(system)
+    Pickler(stream).dump(value)
     return stream.getvalue()
 
 

@@ -143,7 +143,8 @@ class Variables:
 
 def variables_of(class_: type) -> list[Variables]:
     """The ``Variables`` objects in a system's classes and at the top level of their files."""
-    owners = [*class_.__mro__, *(sys.modules.get(base.__module__) for base in class_.__mro__)]
+    bases = getattr(class_, "__mro__", (class_,))  # a checker may be a function
+    owners = [*bases, *(sys.modules.get(base.__module__) for base in bases)]
     members = [member for owner in owners for member in getattr(owner, "__dict__", {}).values()]
     return [member for member in members if isinstance(member, Variables)]
 

@@ -1,0 +1,39 @@
+"""Replaces the faults and checkers that a user names, or passes as objects, by copies that a plan can store."""
+
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from harness.own_files import is_own_file
+from harness.systems.loading.user_code import stored_checker, stored_fault
+from nemesis.faults.custom import CUSTOM
+
+
+def with_copied_code(written: dict[str, Any], folder: Path) -> dict[str, Any]:
+    """``written`` is the JSON of a plan in ``folder``. It is not validated yet, so it may have any shape."""
+    copied = dict(written)
+    if isinstance(written.get("faults"), list):
+        copied["faults"] = [
+            with_fault_code(fault, folder) if _names_file(fault) else fault for fault in written["faults"]
+        ]
+    if isinstance(written.get("checkers"), list):
+        copied["checkers"] = [_with_checker_code(checker, folder) for checker in written["checkers"]]
+    return copied
+
+
+def with_fault_code(fault: dict[str, Any], folder: Path = Path()) -> dict[str, Any]:
+    """The fault's ``kind`` is a class, an object or ``FILE.py:Class``. Raises UserError."""
+    code = stored_fault(fault["kind"], folder)
+    params = fault.get("params", {})
+    if isinstance(params, dict):
+        params = {"name": code.name} | params
+    return fault | {"kind": CUSTOM, "params": params, "code": msgspec.to_builtins(code)}
+
+
+def _names_file(fault: Any) -> bool:
+    return isinstance(fault, dict) and isinstance(fault.get("kind"), str) and is_own_file(fault["kind"])
+
+
+def _with_checker_code(checker: Any, folder: Path) -> Any:
+    return msgspec.to_builtins(stored_checker(checker, folder)) if isinstance(checker, str) else checker
