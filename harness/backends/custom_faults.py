@@ -8,20 +8,22 @@ import copy
 import inspect
 import traceback
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import psutil
 
+from harness.errors import UserError
 from harness.systems.loading.user_code import loaded
-from nemesis.backend_interface import Evidence
+from nemesis.backend_interface import EndsTheRun, Evidence
 from nemesis.faults import Fault
 from nemesis.faults.evidence import NOT_OBSERVED
 from nemesis.processes import Victim
 
 
-class CustomFaultError(Exception):
-    """A user's fault has raised an exception."""
+class CustomFaultError(UserError, EndsTheRun):
+    """A user's fault has raised an exception. The state of the node is unknown, so the run ends without a verdict."""
 
 
 class _Injection(NamedTuple):
@@ -39,7 +41,15 @@ class CustomFaults:
     def inject(self, index: int, fault: Fault, victims: Sequence[Victim]) -> Evidence:
         """The evidence has the pid of each process on which the fault took effect. Raises CustomFaultError."""
         assert fault.code is not None
-        template = loaded(fault.code)
+        try:
+            pids = self._inject(index, loaded(fault.code), victims)
+        except CustomFaultError:
+            with suppress(CustomFaultError):  # it would hide the cause
+                self.heal(index)
+            raise
+        return {"pids": pids} if pids else {NOT_OBSERVED: "no target was running, or `inject` returned False"}
+
+    def _inject(self, index: int, template: Any, victims: Sequence[Victim]) -> dict[str, int]:
         pids = {}
         for victim in victims:
             process = victim.program()
@@ -50,9 +60,7 @@ class CustomFaults:
             self._unhealed.setdefault(index, []).append(injection)
             if _call(injection.fault.inject, injection) is not False:
                 pids[victim.name] = process.pid
-        if not pids:
-            return {NOT_OBSERVED: "no target was running, or `inject` returned False"}
-        return {"pids": pids}
+        return pids
 
     def heal(self, index: int) -> None:
         """Raises CustomFaultError, after it has tried every node."""

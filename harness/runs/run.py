@@ -377,7 +377,7 @@ class Run:
             try:
                 self.backend.heal_custom(index)
             except CustomFaultError as error:
-                self._fail(f"faults[{index}] could not be healed: {error}")
+                self._note_error(error)
 
     def _close(self) -> None:
         try:

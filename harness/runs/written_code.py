@@ -5,18 +5,17 @@ from typing import Any
 
 import msgspec
 
+from harness.errors import UserError
 from harness.own_files import is_own_file
 from harness.systems.loading.user_code import stored_checker, stored_fault
-from nemesis.faults.custom import CUSTOM
+from nemesis.faults.custom import CUSTOM, NO_CODE
 
 
 def with_copied_code(written: dict[str, Any], folder: Path) -> dict[str, Any]:
     """``written`` is the JSON of a plan in ``folder``. It is not validated yet, so it may have any shape."""
     copied = dict(written)
     if isinstance(written.get("faults"), list):
-        copied["faults"] = [
-            with_fault_code(fault, folder) if _names_file(fault) else fault for fault in written["faults"]
-        ]
+        copied["faults"] = [_with_named_code(fault, folder) for fault in written["faults"]]
     if isinstance(written.get("checkers"), list):
         copied["checkers"] = [_with_checker_code(checker, folder) for checker in written["checkers"]]
     return copied
@@ -31,8 +30,11 @@ def with_fault_code(fault: dict[str, Any], folder: Path = Path()) -> dict[str, A
     return fault | {"kind": CUSTOM, "params": params, "code": msgspec.to_builtins(code)}
 
 
-def _names_file(fault: Any) -> bool:
-    return isinstance(fault, dict) and isinstance(fault.get("kind"), str) and is_own_file(fault["kind"])
+def _with_named_code(fault: Any, folder: Path) -> Any:
+    kind = fault.get("kind") if isinstance(fault, dict) else None
+    if kind == CUSTOM and not fault.get("code"):
+        raise UserError(f"the fault {CUSTOM!r} has no code; {NO_CODE}")
+    return with_fault_code(fault, folder) if isinstance(kind, str) and is_own_file(kind) else fault
 
 
 def _with_checker_code(checker: Any, folder: Path) -> Any:

@@ -11,6 +11,7 @@ from nemesis.faults.traits import Trait
 
 CUSTOM = "custom"
 NEEDS_REAL_TIME = "your own fault acts on a real process, so it needs a run in real time"
+NO_CODE = "to name your own fault, write FILE.py:Class as its kind"
 NOT_GENERATED = 'your own fault is not generated; list it with its time, as {"kind": "FILE.py:Class", "at": "1s"}'
 
 
@@ -30,6 +31,8 @@ class RunUserCode(Steps):
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         if not isinstance(nodes.backend, CustomFaultHost):
             raise NotSupported(NEEDS_REAL_TIME)
+        if active.fault.code is None:
+            raise NotSupported(NO_CODE)
         alive, evidence = nodes.running(active)
         return evidence | nodes.backend.inject_custom(active.index, active.fault, alive)
 

@@ -374,8 +374,8 @@ def _fault(where: str, fault: Fault, plan: Plan, members: Members) -> Iterator[s
     kind = KINDS.get(fault.kind)
     if kind is None:
         yield f"{where}.kind: {unknown_name('fault', fault.kind, KINDS)}"
-    if (fault.kind == CUSTOM) != (fault.code is not None):
-        yield f"{where}.kind: for your own fault, write FILE.py:Class, and leave out code"
+    if fault.code is not None and fault.kind != CUSTOM:
+        yield f"{where}.code: only your own fault has code; leave it out"
     yield from _fault_start(where, fault, plan, members)
     if fault.duration_ns < UNTIL_THE_END:
         yield f"{where}.duration_ns: must be at least 0, or -1 (until the final heal), not {fault.duration_ns}"

@@ -25,6 +25,11 @@ def stored_fault(given: object, folder: Path = Path()) -> UserCode:
     for method in ("inject", "heal"):
         if not callable(getattr(fault, method, None)):
             raise UserError(f"{code.name} is not a fault; give the class a method {method}(self, process)")
+    if inspect.isclass(fault):
+        try:
+            fault()
+        except Exception as error:
+            raise UserError(f"{code.name}() fails: {error}; pass an object, or give its parameters defaults") from error
     return code
 
 

@@ -128,7 +128,7 @@ def test_each_fault_kind_is_injected_or_refused_as_the_backend_declares(entry: B
     kinds = [
         kind
         for kind in KINDS.values()
-        if kind.device not in ("members", "memory") and kind.name not in ("upgrade", "action", "verify")
+        if kind.device not in ("members", "memory") and kind.name not in ("upgrade", "action", "verify", "custom")
     ]
     kinds.sort(key=lambda kind: (kind.leaves == "down", kind.device == "disk"))
     faults = [

@@ -61,6 +61,9 @@ class Useless(Limit):
         super().inject(process)
         return False
 
+class NeedsArgument(Limit):
+    def __init__(self, limit): ...
+
 class HasNoHeal:
     def inject(self, process): ...
 
@@ -125,10 +128,17 @@ def test_fault_gets_the_program_of_a_users_system():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("name", "verdict"), [("Raises", "ERROR"), ("Useless", "INCONCLUSIVE")])
-def test_fault_that_fails_is_healed_and_gives_no_pass(name, verdict):
-    result = run(fault(f"mine.py:{name}"))
-    assert result.verdict == verdict
+@pytest.mark.parametrize("name", ["Raises", "RaisesInHeal"])
+def test_exception_is_the_users_error_and_every_fault_is_healed(name):
+    lasting = fault("mine.py:Limit", "agent:r0", at="0.1s", duration="forever")
+    with pytest.raises(harness.UserError, match=rf"your fault {name} raised KeyError at mine.py, line \d+ on r1"):
+        run(lasting, fault(f"mine.py:{name}", "agent:r1"))
+    assert_each_injection_was_healed(2)
+
+
+@pytest.mark.slow
+def test_fault_without_effect_gives_no_pass():
+    assert run(fault("mine.py:Useless")).verdict == "INCONCLUSIVE"
     assert_each_injection_was_healed(1)
 
 
@@ -183,6 +193,7 @@ def test_simulator_refuses_the_fault(start):
     ("options", "advice"),
     [
         ({"faults": [fault("mine.py:HasNoHeal")]}, r"heal\(self, process\)"),
+        ({"faults": [fault("mine.py:NeedsArgument")]}, "pass an object"),
         ({"faults": [fault("mine.py:Limti")]}, "did you mean 'Limit'"),
         ({"faults": [fault("mine.py")]}, "FILE.py:Name"),
         ({"faults": [fault("gone.py:Limit")]}, "cannot be read"),
@@ -196,6 +207,24 @@ def test_simulator_refuses_the_fault(start):
 def test_mistake_is_explained(options, advice):
     with pytest.raises((harness.UserError, ValueError), match=advice):
         harness.run(**options)
+
+
+@pytest.mark.slow
+def test_object_with_parameters_starts_at_a_trigger():
+    class Nice:
+        def __init__(self, log):
+            self.log = log
+
+        def inject(self, process):
+            self.log.write_text("injected")
+
+        def heal(self, process):
+            self.log.write_text(self.log.read_text() + ", healed")
+
+    log = Path("nice.log").absolute()
+    result = run(harness.Fault(Nice(log), "it", trigger="first chosen", duration_ns=200_000_000))
+    assert log.read_text() == "injected, healed"
+    assert result.faults.took_effect.tolist() == [True]
 
 
 def test_check_may_be_a_local_function():

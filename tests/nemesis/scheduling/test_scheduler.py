@@ -337,7 +337,7 @@ def test_heal_all_heals_the_other_faults_if_one_fails() -> None:
     stage = Stage(*(Fault(kind, "agent:r1", at_ns=0, duration_ns=-1) for kind in KINDS))
     stage.until(0)
     assert len(stage.conductor.active()) == sum(
-        kind.device not in ("clients", "lifecycle", "simulation") for kind in KINDS.values()
+        kind.device not in ("clients", "lifecycle", "simulation", "custom") for kind in KINDS.values()
     )
     stage.backend.broken["heal_disk"] = OSError("disk on fire")
     stage.conductor.heal_all()

@@ -29,7 +29,7 @@ from nemesis.strategies.storm.strikes import STRIKES
 from nemesis.strategies.storm.turns import Usage
 from nemesis.triggers.sites import SiteWatcher
 
-OFFERED = tuple(kind for kind in KINDS if kind not in ("members", "rot", "upgrade", "client_reset", "verify"))
+OFFERED = tuple(kind for kind in KINDS if kind not in ("members", "rot", "upgrade", "client_reset", "verify", "custom"))
 ACTIONS = ("compact", "remove", "add")
 TICK_NS = 20 * MILLISECOND
 
