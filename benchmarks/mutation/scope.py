@@ -120,7 +120,7 @@ AREAS = {
         functions={
             "harness/checkers/verdict.py": "metrics",
             "harness/checkers/latencies.py": "call_latencies_ns due_latencies_ns",
-            "harness/record/quantiles.py": "rank quantile reported_quantiles",
+            "harness/record/quantiles.py": "rank quantile quantiles",
             "reports/statistics.py": "_window_count nearest_rank windowed_quantiles windowed_counts",
         },
     ),

@@ -25,7 +25,7 @@ from harness.checkers.registry import check_case, guarded
 from harness.plugins.registry import plugin_for
 from harness.record.availability import Availability
 from harness.record.excuses import in_one_run, voiding
-from harness.record.quantiles import reported_quantiles
+from harness.record.quantiles import quantiles
 from harness.record.results import (
     EXIT_CODES,
     EXIT_INTERRUPTED,
@@ -83,7 +83,7 @@ def assemble(
     started = case.started_ns
     exit_code = EXIT_INTERRUPTED if interrupted and verdict is not Verdict.FAIL else EXIT_CODES[verdict]
     measured = metrics(case.calls, faults, started, case.healed_ns or case.ended_ns, availability.availability_of(case))
-    due_latency_ns = reported_quantiles(latency_ns for _, latency_ns in due_latencies_ns(case))
+    due_latency_ns = quantiles(latency_ns for _, latency_ns in due_latencies_ns(case))
     summary = sentence(verdict, checks, faults, case.calls, interrupted=interrupted, steps=len(plan.steps))
     if verdict is Verdict.PASS:
         summary = _agreement_sentence(checks, faults) or summary
@@ -266,13 +266,13 @@ def metrics(
     recovered = [fault.first_ok_after_heal_ns for fault in faults if fault.landed]
     known = sorted(time for time in recovered if time is not None)
     return {
-        "latency_ns": {kind: reported_quantiles(values) for kind, values in latency.items()},
+        "latency_ns": {kind: quantiles(values) for kind, values in latency.items()},
         "throughput_per_s": done * 1e9 / (end_ns - begin_ns) if end_ns > begin_ns else 0.0,
         "availability": available.share,
         "availability_window_ns": available.width_ns,
         "longest_outage_ns": available.longest_outage_ns,
         "outages": [{"begin_ns": begin, "length_ns": end - begin} for begin, end in available.outages],
-        "recovery_ns": reported_quantiles(known),
+        "recovery_ns": quantiles(known),
         "never_recovered": len(recovered) - len(known),
     }
 

@@ -197,7 +197,8 @@ def _check_text(check: CheckResult) -> str:
     if check.name == availability.NAME and stats.get("operations_due"):
         served = f"served {share(stats['served_share'])} of {count(stats['operations_due'], 'operation')}"
         if not stats["outage_ns"]:
-            return f"{served}; no outage"
+            longest_ns = stats.get("longest_stop_ns")
+            return f"{served}; no outage" + (f", longest stop {span(longest_ns)}" if longest_ns else "")
         return f"{served}; outages of {span(stats['outage_ns'])}, the longest {span(stats['longest_outage_ns'])}"
     text = check.summary.replace(f" ({stats.get('engine')})", "")
     return f"{text} [{check.coverage}]" if _is_partial(check) else text

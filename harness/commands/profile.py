@@ -47,8 +47,8 @@ EXAMPLES = {
 def _sizes(context: click.Context, parameter: click.Parameter, text: str | None) -> tuple[int, ...]:
     if text is None:
         return ()
-    size: click.ParamType = click.IntRange(1, 15)
-    sizes = (size(word, parameter, context) for word in text.split(","))
+    numbers = (click.INT.convert(word, parameter, context) for word in text.split(","))
+    sizes = (click.IntRange(1, 15).convert(number, parameter, context) for number in numbers)
     return tuple(dict.fromkeys(sizes))
 
 

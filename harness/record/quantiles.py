@@ -28,7 +28,7 @@ def quantile(values: Iterable[Number], at: float) -> Number:
     return ordered[rank(len(ordered), at) - 1]
 
 
-def reported_quantiles(values: Iterable[int]) -> dict[str, int]:
+def quantiles(values: Iterable[int]) -> dict[str, int]:
     """The quantiles that results.json lists; empty if there are no values."""
     ordered = sorted(values)
     return {name: ordered[rank(len(ordered), at) - 1] for name, at in REPORTED.items() if ordered}

@@ -10,7 +10,7 @@ from harness.checkers import verdict
 from harness.checkers.latencies import due_latencies_ns
 from harness.record import latency
 from harness.record.availability import availability
-from harness.record.quantiles import quantile, reported_quantiles
+from harness.record.quantiles import quantile, quantiles
 from harness.record.rows import FaultEvent
 from harness.record.unstarted import BURST_GAP_NS, Unstarted, count_unstarted, unstarted_times_ns
 from reports.statistics import nearest_rank, windowed_counts, windowed_quantiles
@@ -27,7 +27,7 @@ def smallest_that_covers(values, per_mille):
 def test_percentile_is_the_smallest_value_that_covers_its_share(count):
     values = Random(count).sample(range(10 * count), count)
     expected = {name: smallest_that_covers(values, per_mille) for name, per_mille in PER_MILLE.items()}
-    assert reported_quantiles(values) == expected
+    assert quantiles(values) == expected
     for per_mille in (0, 70, *PER_MILLE.values()):
         at = per_mille / 1000
         [[plotted]] = windowed_quantiles(np.zeros(count, np.int64), np.array(values), 10, 10, (at,))
@@ -36,7 +36,7 @@ def test_percentile_is_the_smallest_value_that_covers_its_share(count):
 
 
 def test_no_values_have_no_percentiles():
-    assert reported_quantiles([]) == {}
+    assert quantiles([]) == {}
     with pytest.raises(ValueError, match="at least one value"):
         quantile([float("nan")], 0.5)
 
@@ -102,9 +102,9 @@ def test_metrics_count_what_has_returned_and_the_faults_that_took_effect():
     faults = [SimpleNamespace(landed=landed, first_ok_after_heal_ns=after_ns) for landed, after_ns in recoveries]
     measured = availability([(10**9, 3 * 10**9, True)], 4 * 10**9, 10**9)
     metrics = verdict.metrics(calls, faults, 10, 20, measured)
-    assert metrics["latency_ns"] == {"ok": reported_quantiles([3, 5]), "fail": reported_quantiles([7])}
+    assert metrics["latency_ns"] == {"ok": quantiles([3, 5]), "fail": quantiles([7])}
     assert metrics["throughput_per_s"] == 1e9 / 10
-    assert (metrics["recovery_ns"], metrics["never_recovered"]) == (reported_quantiles([4]), 1)
+    assert (metrics["recovery_ns"], metrics["never_recovered"]) == (quantiles([4]), 1)
     assert metrics["outages"] == [{"begin_ns": 10**9, "length_ns": 2 * 10**9}]
     assert verdict.metrics(calls, faults, 20, 20, measured)["throughput_per_s"] == 0
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from harness.record.quantiles import reported_quantiles
+from harness.record.quantiles import quantiles
 from harness.text.times import span
 from reports.figures.lanes import timeline_lanes
 from reports.loading import load
@@ -175,7 +175,7 @@ def test_failed_section_becomes_a_warning_and_the_rest_renders(
 
 def test_latency_figures_are_those_of_the_terminal(make_run: MakeRun) -> None:
     model = load(make_run("pass", operations=40))
-    recorded = reported_quantiles(model.succeeded["latency_ns"].tolist())
+    recorded = quantiles(model.succeeded["latency_ns"].tolist())
     assert ("latency p50", span(recorded["p50"]), f"p99 {span(recorded['p99'])}") in run_page.headline(model)
 
 
