@@ -47,8 +47,8 @@ EXAMPLES = {
 def _sizes(context: click.Context, parameter: click.Parameter, text: str | None) -> tuple[int, ...]:
     if text is None:
         return ()
-    numbers = (click.INT.convert(word, parameter, context) for word in text.split(","))
-    sizes = (click.IntRange(1, 15).convert(number, parameter, context) for number in numbers)
+    words: list[Any] = list(text.split(","))  # click's annotations leave out the strings that it converts
+    sizes = (click.IntRange(1, 15).convert(word, parameter, context) for word in words)
     return tuple(dict.fromkeys(sizes))
 
 
