@@ -43,7 +43,7 @@ from harness.record.service_level import ServiceLevel, service_level, side_loads
 from harness.record.unstarted import count_unstarted
 from harness.systems.loading.declared import NOTE, Declared
 from harness.text.lists import joined
-from nemesis.faults import KINDS
+from nemesis.faults import KINDS, custom
 from nemesis.plan import Plan
 from nemesis.plan.clockless_steps import STEP_NOTE
 from reports.figures.palette import DEVICE_COLOURS
@@ -397,9 +397,15 @@ def violation_time_ns(model: RunModel, violation: Violation) -> int:
     return min(max(0, run_time(model, violation.time_ns)), model.duration_ns)
 
 
+def kind_label(fault: FaultResult) -> str:
+    """The fault's kind, or the name of a user's own fault."""
+    return str(fault.evidence.get(custom.NAME) or fault.kind)
+
+
 def fault_name(fault: FaultResult) -> str:
     """Kind and targets: ``delay on a0``."""
-    return f"{fault.kind} on {joined(fault.targets[:8])}" if fault.targets else fault.kind
+    label = kind_label(fault)
+    return f"{label} on {joined(fault.targets[:8])}" if fault.targets else label
 
 
 def takes_down(kind: str) -> bool:

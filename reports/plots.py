@@ -51,7 +51,7 @@ from reports.figures.palette import (
     VERDICT_WORDS,
 )
 from reports.figures.picture_header import HEADER_ROWS
-from reports.model import OUTCOME_WORDS, OUTCOMES, SERIES_WORDS, RunModel
+from reports.model import OUTCOME_WORDS, OUTCOMES, SERIES_WORDS, RunModel, kind_label
 from reports.statistics import Floats, nearest_rank, windowed_counts, windowed_quantiles
 from reports.wording import ascii_shown, count, share
 
@@ -504,7 +504,7 @@ def _lane_names(kinds: list[str]) -> list[str]:
 
 def _fault_name(fault: FaultResult) -> str:
     who = " ".join(fault.targets) if len(fault.targets) < 3 else f"{len(fault.targets)} nodes"
-    name = textwrap.shorten(ascii_shown(f"{fault.kind} {who}", 40), 22, placeholder=" ..")
+    name = textwrap.shorten(ascii_shown(f"{kind_label(fault)} {who}", 40), 22, placeholder=" ..")
     return f"{name} at {_ascii_span(fault.begin_ns or 0)}"
 
 

@@ -10,6 +10,8 @@ from nemesis.faults.steps import Active, Nodes, Steps
 from nemesis.faults.traits import Trait
 
 CUSTOM = "custom"
+NAME = "custom_name"
+"""In the evidence: what reports call the fault."""
 NEEDS_REAL_TIME = "your own fault acts on a real process, so it needs a run in real time"
 NO_CODE = "to name your own fault, write FILE.py:Class as its kind"
 NOT_GENERATED = 'your own fault is not generated; list it with its time, as {"kind": "FILE.py:Class", "at": "1s"}'
@@ -34,6 +36,7 @@ class RunUserCode(Steps):
         if active.fault.code is None:
             raise NotSupported(NO_CODE)
         alive, evidence = nodes.running(active)
+        evidence[NAME] = active.params["name"]
         return evidence | nodes.backend.inject_custom(active.index, active.fault, alive)
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:

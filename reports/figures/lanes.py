@@ -8,7 +8,7 @@ import msgspec
 from harness.record.periods import Period, merged
 from harness.record.results import FaultResult
 from nemesis.plan import members
-from reports.model import RunModel, device, takes_down, violation_time_ns
+from reports.model import RunModel, device, kind_label, takes_down, violation_time_ns
 from reports.paxos.leaders import traced_terms
 
 MAX_NODES = 50
@@ -95,7 +95,7 @@ def _fault_bar(fault: FaultResult, duration_ns: int) -> Bar:
     """A fault that never ended lasts until the end of the run."""
     begin_ns = fault.begin_ns or 0
     end_ns = duration_ns if fault.end_ns is None else max(fault.end_ns, begin_ns)
-    return Bar(fault.index, fault.kind, device(fault.kind), fault.targets, begin_ns, end_ns, fault.landed)
+    return Bar(fault.index, kind_label(fault), device(fault.kind), fault.targets, begin_ns, end_ns, fault.landed)
 
 
 def _leaderships(model: RunModel) -> list[Bar]:

@@ -19,6 +19,7 @@ FIGURES = (
     "no_majority_outage_ns",
     "avoidable_outage_ns",
     "longest_outage_ns",
+    "longest_stop_ns",
     "host_outage_ns",
 )
 """The metrics that become properties of the suite."""

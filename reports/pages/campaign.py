@@ -19,6 +19,7 @@ from harness.record.strategy_totals import StrategyTotals as Strategy
 from harness.stored.campaigns import migrated_campaign
 from harness.text.lists import joined
 from nemesis.faults import KINDS, TARGET_CLASSES
+from nemesis.faults.custom import CUSTOM
 from nemesis.faults.verify import VERIFY
 from nemesis.plan.clockless_steps import TIMED_RUNS
 from reports.formats.findings import current_explanation, description, missing_explanation, write_summaries
@@ -247,7 +248,7 @@ def grid(cells: dict[str, int]) -> Grid | None:
         for kind, row in rows
     }
     empty = tuple(_never_aimed(kind, targets) for kind, targets in missing.items() if targets)
-    return Grid(targets, rows, empty, tuple(kind for kind in KINDS if kind not in (*kinds, VERIFY)))
+    return Grid(targets, rows, empty, tuple(kind for kind in KINDS if kind not in (*kinds, VERIFY, CUSTOM)))
 
 
 def _never_aimed(kind: str, targets: list[str]) -> str:

@@ -270,6 +270,7 @@ def _availability_figures(level: ServiceLevel) -> list[tuple[str, str, str]]:
         remark += f"; without {span(totals_ns['host'])} of the host's stalls"
     return [
         ("available", wording.share(overall.share), f"of the time; {kinds}" if kinds else "no operations"),
+        ("longest stop", span(overall.longest_stop_ns), "requests waited, and none succeeded"),
         ("forced outage", span(no_majority_ns), "no majority could communicate"),
         ("avoidable outage", span(avoidable_ns), remark),
     ]

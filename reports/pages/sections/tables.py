@@ -12,6 +12,7 @@ from harness.record.rows import UNPLANNED
 from harness.text.lists import joined
 from harness.text.times import span
 from nemesis.faults import KINDS
+from nemesis.faults.custom import CUSTOM
 from nemesis.faults.verify import VERIFY
 from reports.figures.lanes import nodes_hit
 from reports.model import OUTCOMES, RunModel
@@ -193,7 +194,7 @@ def coverage(model: RunModel) -> Coverage:
         agents=model.agents,
         cells=tuple(cells),
         empty=tuple(empty),
-        unused=tuple(kind for kind in KINDS if kind not in (*kinds, VERIFY)),
+        unused=tuple(kind for kind in KINDS if kind not in (*kinds, VERIFY, CUSTOM)),
         checks=tuple(map(_check_row, model.checks)),
         not_tested=_by_reason(results.not_tested) if results else (),
         counts=tuple(_counts(results.counts))[:MAX_KEYS] if results else (),

@@ -24,7 +24,7 @@ from harness.text.lists import joined
 from reports.figures.lanes import Bar, Lane, shaded, timeline_lanes
 from reports.model import OUTCOMES, SERIES_WORDS, RunModel
 from reports.pages.sections.tables import MAX_FAULTS
-from reports.statistics import windowed_quantiles
+from reports.statistics import nearest_rank, windowed_quantiles
 from reports.text.fault_evidence import evidence_text
 from reports.wording import shown
 
@@ -53,7 +53,7 @@ def sample(model: RunModel) -> Sample:
     table = model.due
     ok = table["series"].isin(["ok", "read"]).to_numpy(np.bool_)
     latency = table["latency_ns"].to_numpy(np.int64)
-    slow_ns = float(np.quantile(latency[ok], SLOW_QUANTILE, method="higher")) if ok.any() else float("inf")
+    slow_ns = nearest_rank(latency[ok], SLOW_QUANTILE) if ok.any() else float("inf")
     special = np.flatnonzero(~ok | (latency > slow_ns))
     ordinary = np.flatnonzero(ok & (latency <= slow_ns))
     complete = len(special) <= MAX_POINTS

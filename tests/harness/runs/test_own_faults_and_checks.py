@@ -13,6 +13,8 @@ from harness import trust
 from harness.backends.custom_faults import CustomFaultError, CustomFaults
 from harness.systems.loading.user_code import stored_fault
 from nemesis.processes import Victim
+from reports.figures.lanes import timeline_lanes
+from reports.loading import load
 
 MINE = """
 import os, pathlib, psutil, signal
@@ -115,6 +117,7 @@ def test_fault_gets_the_process_of_its_target_and_shows_in_the_report():
     assert list(recorded.evidence["pids"]) == ["r0", "r2"]
     assert sorted(calls("heal")) == sorted([str(pid), "900"] for pid in recorded.evidence["pids"].values())
     assert "Limit on r0, r2" in result.report.read_text()
+    assert "Limit" in {bar.kind for lane in timeline_lanes(load(result.directory)) for bar in lane.bars}
 
 
 @pytest.mark.slow

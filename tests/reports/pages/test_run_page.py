@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from harness.checkers.verdict import quantiles
+from harness.record.quantiles import quantiles
 from harness.text.times import span
 from reports.figures.lanes import timeline_lanes
 from reports.loading import load
