@@ -38,6 +38,12 @@ def read_transmissions(directory: Path, started_ns: int) -> Iterator[Transmissio
             yield Transmission(sent_ns - started_ns, arrival_ns, source, target, size, max(previews[:2], key=len))
 
 
+def sent_between(transmissions: list[Transmission], from_ns: float, until_ns: float) -> list[Transmission]:
+    """A part of a list that is in the order of sending. Both limits are included."""
+    begin = bisect_left(transmissions, from_ns, key=_SENT)
+    return transmissions[begin : bisect_right(transmissions, until_ns, key=_SENT)]
+
+
 class Arrivals:
     def __init__(self, transmissions: Iterable[Transmission]) -> None:
         self.all = sorted(transmissions, key=_SENT)
@@ -59,8 +65,13 @@ class Arrivals:
 
     def sent(self, source: str, target: str, from_ns: float, until_ns: float) -> list[Transmission]:
         """In the order in which they were sent. Both limits are included."""
+        return sent_between(self._by_link.get((source, target), []), from_ns, until_ns)
+
+    def first_sent(self, source: str, target: str, from_ns: float, until_ns: float) -> Transmission | None:
+        """The first of those that ``sent`` returns."""
         link = self._by_link.get((source, target), [])
-        return link[bisect_left(link, from_ns, key=_SENT) : bisect_right(link, until_ns, key=_SENT)]
+        position = bisect_left(link, from_ns, key=_SENT)
+        return link[position] if position < len(link) and link[position].sent_ns <= until_ns else None
 
     def next_addressees(self, node: str, from_ns: int, until_ns: int) -> set[str]:
         """Where the node's next message in that time goes. Messages of one size in a row are taken for a broadcast."""

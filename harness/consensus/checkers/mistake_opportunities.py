@@ -8,15 +8,18 @@ instances count once for each pair of ballots.
 """
 
 import math
+from bisect import bisect_right
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import combinations, islice
+from functools import cached_property
+from itertools import combinations, islice, pairwise
 from typing import NamedTuple
 
 from harness.consensus.checkers.ballot_order import Ballot, Reading
 from harness.consensus.checkers.printed_record import Step
 from harness.consensus.checkers.step_order.hidden_steps import ALL_INSTANCES
+from harness.consensus.checkers.step_timeline import StepTimeline
 from harness.consensus.checkers.vote_requests import Phase2, VoteRequests
 from harness.record import situations
 from harness.record.arrivals import Arrivals
@@ -65,16 +68,25 @@ class Observed:
     has_read: Callable[[str, float], bool] = lambda acceptor, arrived_ns: True
     """Whether the acceptor has lived to read a message that arrived then."""
 
-    def reply_ns(self, step: Step, node: str | None, until_ns: int) -> tuple[float, float]:
-        """The earliest and the latest time at which that node can have heard of the step, up to ``until_ns``."""
+    def earliest_reply_ns(self, step: Step, node: str | None, until_ns: int) -> float:
+        """The earliest time at which that node can have heard of the step, from what was sent up to ``until_ns``."""
         earliest_ns = self.earliest_ns(step)
         if self.arrivals is None or node is None:
-            return earliest_ns, math.inf
+            return earliest_ns
         sent = self.arrivals.sent(step.line.node, node, earliest_ns, until_ns)
         if node == step.line.node and not sent:
-            return earliest_ns, step.time_ns
-        reply_ns = next((one.arrived_ns for one in sent if one.sent_ns >= step.time_ns), math.inf)
-        return min((one.arrived_ns for one in sent), default=math.inf), reply_ns
+            return earliest_ns
+        return min((one.arrived_ns for one in sent), default=math.inf)
+
+    def latest_reply_ns(self, step: Step, node: str | None, until_ns: int) -> float:
+        """The latest such time."""
+        if self.arrivals is None or node is None:
+            return math.inf
+        earliest_ns = self.earliest_ns(step)
+        if node == step.line.node and not self.arrivals.first_sent(node, node, earliest_ns, until_ns):
+            return step.time_ns
+        reply = self.arrivals.first_sent(step.line.node, node, max(earliest_ns, step.time_ns), until_ns)
+        return reply.arrived_ns if reply else math.inf
 
 
 class _Opportunity(NamedTuple):
@@ -97,13 +109,15 @@ def count_exposures(
     voted = _first_steps(votes, reading)
     has_leader = promised.keys() <= {ALL_INSTANCES}
     anywhere = _first_steps([vote._replace(instance=ALL_INSTANCES) for vote in votes], reading)[ALL_INSTANCES]
+    all_votes = _Index(anywhere, observed)
+    common_promises = _Index(promised.get(ALL_INSTANCES, {}), observed)
     counts: Counter[str] = Counter()
     counted: set[_Opportunity] = set()
     for name, own_votes in voted.items():
-        own_promises = promised.get(name) or promised.get(ALL_INSTANCES, {})
+        own_promises = _Index(promised[name], observed) if name in promised else common_promises
         instance = _Instance(own_promises, own_votes, electorate, observed)
         found = {*_in_phase_1(instance), *_near_quorums(instance)}
-        found.update(_late_requests(instance, anywhere if has_leader else own_votes))
+        found.update(_late_requests(instance, all_votes if has_leader else _Index(own_votes, observed)))
         counts.update({one.situation for one in found - counted})
         if has_leader:
             counted |= found
@@ -125,11 +139,52 @@ def _quorum_ns(steps: dict[str, Step], quorum: int) -> float:
     return list(steps.values())[quorum - 1].time_ns if len(steps) >= quorum else math.inf
 
 
-class _Instance(NamedTuple):
-    promised: _Steps
+class _Index:
+    """Promises or votes, by their acceptor and by their proposer."""
+
+    def __init__(self, steps: _Steps, observed: Observed) -> None:
+        self.steps = steps
+        self.highest = max(steps, default=())
+        self._proposers = observed.proposers
+
+    @cached_property
+    def by_acceptor(self) -> defaultdict[str, StepTimeline]:
+        own: dict[str, list[tuple[Ballot, Step]]] = defaultdict(list)
+        for ballot, steps in self.steps.items():
+            for acceptor, step in steps.items():
+                own[acceptor].append((ballot, step))
+        return defaultdict(StepTimeline, {acceptor: StepTimeline(steps) for acceptor, steps in own.items()})
+
+    @cached_property
+    def by_proposer(self) -> defaultdict[str | None, StepTimeline]:
+        """Only the first step of each ballot."""
+        own: dict[str | None, list[tuple[Ballot, Step]]] = defaultdict(list)
+        for ballot, steps in self.steps.items():
+            first = _first(steps)
+            own[self._proposers.get(first.ballot)].append((ballot, first))
+        return defaultdict(StepTimeline, {proposer: StepTimeline(steps) for proposer, steps in own.items()})
+
+    @cached_property
+    def naming_an_instance(self) -> list[Ballot]:
+        return [ballot for ballot, steps in self.steps.items() if _first(steps).instance]
+
+
+@dataclass
+class _Instance:
+    promises: _Index
     voted: _Steps
     electorate: Electorate
     observed: Observed
+
+    @property
+    def promised(self) -> _Steps:
+        return self.promises.steps
+
+    @cached_property
+    def unpromised_votes(self) -> _Index:
+        """The votes in the ballots of which no promise was printed."""
+        votes = {ballot: steps for ballot, steps in self.voted.items() if ballot not in self.promised}
+        return _Index(votes, self.observed)
 
     def proposer_of(self, steps: dict[str, Step]) -> str | None:
         return self.observed.proposers.get(_first(steps).ballot)
@@ -138,22 +193,70 @@ class _Instance(NamedTuple):
 # -- what a proposer can get wrong
 
 
+class _LowerBallots:
+    """What the ballots of an instance leave to the next higher one. They are added in ascending order."""
+
+    def __init__(self, instance: _Instance) -> None:
+        self._instance = instance
+        self.open_until_ns: dict[str, float] = {}
+        """Value -> until when one of the ballots could still choose it."""
+        self.any_open_until_ns = -math.inf
+        """From then on, every value is safe."""
+        self._votes: dict[str, list[Step]] = defaultdict(list)
+        """Acceptor -> each vote that was its highest at some time. Both their ballots and their times ascend."""
+
+    def add(self, ballot: Ballot) -> None:
+        votes = self._instance.voted[ballot]
+        value = _first(votes).value
+        until_ns = self._can_choose_until_ns(ballot)
+        self.open_until_ns[value] = max(until_ns, self.open_until_ns.get(value, -math.inf))
+        self.any_open_until_ns = max(until_ns, self.any_open_until_ns)
+        for acceptor, vote in votes.items():
+            own = self._votes[acceptor]
+            while own and own[-1].time_ns >= vote.time_ns:
+                own.pop()
+            own.append(vote)
+
+    def highest_vote(self, acceptor: str, by_ns: int) -> Step | None:
+        own = self._votes[acceptor]
+        count = bisect_right(own, by_ns, key=lambda vote: vote.time_ns)
+        return own[count - 1] if count else None
+
+    def _can_choose_until_ns(self, ballot: Ballot) -> float:
+        """An acceptor that has not voted is free to do so until it promises a higher ballot."""
+        instance = self._instance
+        voters = instance.voted[ballot]
+        missing = instance.electorate.vote_quorum - len(voters)
+        if missing <= 0:
+            return math.inf
+        others = instance.electorate.acceptors.keys() - voters.keys() if instance.promised else ()
+        free_until_ns = sorted(instance.promises.by_acceptor[other].first_above_ns(ballot) for other in others)
+        return free_until_ns[-missing] if missing <= len(free_until_ns) else -math.inf
+
+
 def _in_phase_1(instance: _Instance) -> Iterator[_Opportunity]:
-    lowest, *later_ballots = sorted(instance.voted)
-    for ballot in later_ballots:
-        open_values = _open_values(instance, ballot)
+    ballots = sorted(instance.voted)
+    lowest = ballots[0]
+    lower = _LowerBallots(instance)
+    values = {_first(instance.voted[lowest]).value}
+    for previous, ballot in pairwise(ballots):
+        lower.add(previous)
+        proposal = _first(instance.voted[ballot])
+        values.add(proposal.value)
+        if proposal.time_ns >= lower.any_open_until_ns:
+            continue
         outcomes = [
-            set(_with_reports(instance, _reports(instance, ballot, quorum), open_values))
-            for quorum in (_possible_quorums(instance, ballot) if open_values else ())
+            set(_with_reports(instance, _reports(instance, lower, ballot, quorum), lower, proposal.time_ns))
+            for quorum in _possible_quorums(instance, ballot)
         ]
         certain = set.intersection(*outcomes) if outcomes else set()
-        if not _has_other_value(instance, ballot):
+        if len(values) == 1 and not _is_rival(instance, lowest, ballot):
             certain &= {situations.DIFFERENT_REPORTS}
         yield from (_Opportunity(situation, lowest, ballot) for situation in certain)
 
 
-def _with_reports(instance: _Instance, reports: list[_Report], open_values: set[str]) -> Iterator[str]:
-    binding = [report for report in reports if report.vote.value in open_values]
+def _with_reports(instance: _Instance, reports: list[_Report], lower: _LowerBallots, proposed_ns: int) -> Iterator[str]:
+    binding = [report for report in reports if proposed_ns < lower.open_until_ns.get(report.vote.value, -math.inf)]
     if not binding:
         return
     yield situations.ADOPTED
@@ -170,8 +273,12 @@ def _possible_quorums(instance: _Instance, ballot: Ballot) -> list[tuple[str, ..
     proposed_ns = _first(votes).time_ns
     proposer = instance.proposer_of(votes)
     promises = instance.promised.get(ballot, {})
-    heard = {agent: instance.observed.reply_ns(promise, proposer, proposed_ns) for agent, promise in promises.items()}
-    in_time = {agent: times_ns for agent, times_ns in heard.items() if times_ns[0] <= proposed_ns}
+    observed = instance.observed
+    in_time: dict[str, tuple[float, float]] = {}
+    for agent, promise in promises.items():
+        heard_ns = observed.earliest_reply_ns(promise, proposer, proposed_ns)
+        if heard_ns <= proposed_ns:
+            in_time[agent] = heard_ns, observed.latest_reply_ns(promise, proposer, proposed_ns)
     latest_ns = sorted(latest for _, latest in in_time.values())
     if len(in_time) >= size:
         candidates = [agent for agent, (earliest_ns, _) in in_time.items() if earliest_ns <= latest_ns[size - 1]]
@@ -181,77 +288,53 @@ def _possible_quorums(instance: _Instance, ballot: Ballot) -> list[tuple[str, ..
     return quorums if len(quorums) <= MAX_QUORUMS else []
 
 
-def _reports(instance: _Instance, ballot: Ballot, quorum: Sequence[str]) -> list[_Report]:
+def _reports(instance: _Instance, lower: _LowerBallots, ballot: Ballot, quorum: Sequence[str]) -> list[_Report]:
     """An acceptor whose promise was not printed has given it after its lower votes, and before the ballot's first."""
-    lower_ballots = sorted((lower for lower in instance.voted if lower < ballot), reverse=True)
     reports = []
     for acceptor in quorum:
         promise = instance.promised.get(ballot, {}).get(acceptor)
         promised_ns = (promise or _first(instance.voted[ballot])).time_ns
-        votes = filter(None, (instance.voted[lower].get(acceptor) for lower in lower_ballots))
-        vote = next((vote for vote in votes if vote.time_ns <= promised_ns), None)
+        vote = lower.highest_vote(acceptor, promised_ns)
         if vote and not instance.observed.may_be_lost(vote):
             reports.append(_Report(vote, promised_ns))
     return reports
 
 
-def _open_values(instance: _Instance, ballot: Ballot) -> set[str]:
-    """Those that a lower ballot could still choose at this ballot's first vote. Without any, every value is safe."""
-    time_ns = _first(instance.voted[ballot]).time_ns
-    highest: dict[str, Ballot] = dict.fromkeys(instance.electorate.acceptors if instance.promised else (), ())
-    for promised, promises in instance.promised.items():
-        for acceptor in (acceptor for acceptor, promise in promises.items() if promise.time_ns <= time_ns):
-            highest[acceptor] = max(promised, highest[acceptor])
-    values = set()
-    for lower, voters in instance.voted.items():
-        free = {acceptor for acceptor in highest if highest[acceptor] <= lower}
-        if lower < ballot and len(voters.keys() | free) >= instance.electorate.vote_quorum:
-            values.add(_first(voters).value)
-    return values
-
-
-def _has_other_value(instance: _Instance, ballot: Ballot) -> bool:
-    """A proposer that merely retries has nothing else to propose."""
-    firsts = [_first(voters) for lower, voters in sorted(instance.voted.items()) if lower <= ballot]
-    if len({vote.value for vote in firsts}) > 1:
-        return True
-    observed = instance.observed
-    origin = observed.proposers.get(firsts[0].ballot)
-    proposer = observed.proposers.get(firsts[-1].ballot)
-    return origin is not None and proposer in observed.rivals and proposer != origin
+def _is_rival(instance: _Instance, lowest: Ballot, ballot: Ballot) -> bool:
+    """Whether the ballot's proposer has a value of its own. One that merely retries has nothing else to propose."""
+    origin = instance.proposer_of(instance.voted[lowest])
+    proposer = instance.proposer_of(instance.voted[ballot])
+    return origin is not None and proposer in instance.observed.rivals and proposer != origin
 
 
 # -- what an acceptor can get wrong
 
 
-def _late_requests(instance: _Instance, binding_votes: _Steps) -> Iterator[_Opportunity]:
+def _late_requests(instance: _Instance, binding_votes: _Index) -> Iterator[_Opportunity]:
     """``binding_votes``: those that hold an acceptor to their ballot in this instance, as a promise does."""
-    highest = max(instance.promised, default=())
-    unanswered = (ballot for ballot, promises in instance.promised.items() if _first(promises).instance)
-    for ballot in {*instance.voted, *unanswered}:
-        if ballot >= highest:
+    for ballot in {*instance.voted, *instance.promises.naming_an_instance}:
+        if ballot >= instance.promises.highest:
             continue
         for acceptor in instance.electorate.acceptors:
-            promises = _above(instance.promised, ballot, acceptor)
-            votes = _above(binding_votes, ballot, acceptor)
-            for arrived_ns in _request_arrivals_ns(instance, ballot, acceptor) if promises else ():
-                yield from _at_acceptor(instance, ballot, _until(promises, arrived_ns), votes, arrived_ns)
-            yield from _votes_below_promise(instance, ballot, promises)
+            promises = instance.promises.by_acceptor[acceptor]
+            if promises.first_above_ns(ballot) == math.inf:
+                continue
+            for arrived_ns in _request_arrivals_ns(instance, ballot, acceptor):
+                yield from _at_acceptor(instance, ballot, promises, binding_votes.by_acceptor[acceptor], arrived_ns)
+            yield from _votes_below_promise(instance, ballot, acceptor)
 
 
 def _at_acceptor(
-    instance: _Instance, ballot: Ballot, promises: dict[Ballot, Step], votes: dict[Ballot, Step], arrived_ns: float
+    instance: _Instance, ballot: Ballot, promises: StepTimeline, votes: StepTimeline, arrived_ns: float
 ) -> Iterator[_Opportunity]:
-    if not promises:
+    last = next((promise for _, promise in promises.above(ballot, arrived_ns)), None)
+    if last is None or instance.observed.may_be_lost(last) or not instance.observed.has_read(last.agent, arrived_ns):
         return
-    last = max(promises.values(), key=lambda promise: promise.time_ns)
-    if instance.observed.may_be_lost(last) or not instance.observed.has_read(last.agent, arrived_ns):
-        return
-    votes = _until(votes, arrived_ns)
-    highest = max(promises | votes)
+    highest_vote = votes.highest_before(arrived_ns)
+    highest = max(promises.highest_before(arrived_ns), highest_vote)
     if not instance.electorate.has_restarted(last, arrived_ns):
         yield _Opportunity(situations.LOWER_BALLOT, ballot, highest)
-    elif not votes:  # a saved vote would stand in for the promise
+    elif highest_vote <= ballot:  # a saved higher vote would stand in for the promise
         yield _Opportunity(situations.LOWER_AFTER_RESTART, ballot, highest)
 
 
@@ -278,32 +361,24 @@ def _phase_2(instance: _Instance, ballot: Ballot) -> Phase2:
     promises = instance.promised.get(ballot, {})
     votes = instance.voted.get(ballot, {})
     proposer = instance.proposer_of(votes or promises)
-    later = (steps for other, steps in (instance.voted | instance.promised).items() if other > ballot)
-    own_later = (steps for steps in later if instance.proposer_of(steps) in (proposer, None))
+    indexes = instance.promises, instance.unpromised_votes
+    own_ballots = (index.by_proposer[node] for index in indexes for node in (proposer, None))
     promised_ns = _quorum_ns(promises, instance.electorate.promise_quorum)
     return Phase2(
         begin_ns=promised_ns if promised_ns < math.inf else -math.inf,
         chosen_ns=_quorum_ns(votes, instance.electorate.vote_quorum),
-        end_ns=min((_first(steps).time_ns for steps in own_later), default=math.inf),
+        end_ns=min(timeline.first_above_ns(ballot) for timeline in own_ballots),
     )
 
 
-def _votes_below_promise(instance: _Instance, ballot: Ballot, promises: dict[Ballot, Step]) -> Iterator[_Opportunity]:
+def _votes_below_promise(instance: _Instance, ballot: Ballot, acceptor: str) -> Iterator[_Opportunity]:
     """Without the messages, the lines still show that another acceptor has voted below this one's promise."""
-    if instance.observed.requests is not None:
-        return
     votes = instance.voted.get(ballot, {})
-    for higher, promise in promises.items():
-        if promise.agent not in votes and any(vote.time_ns >= promise.time_ns for vote in votes.values()):
-            yield _Opportunity(situations.VOTE_BELOW_PROMISE, ballot, higher)
-
-
-def _above(steps: _Steps, ballot: Ballot, acceptor: str) -> dict[Ballot, Step]:
-    return {other: by_agent[acceptor] for other, by_agent in steps.items() if other > ballot and acceptor in by_agent}
-
-
-def _until(steps: dict[Ballot, Step], time_ns: float) -> dict[Ballot, Step]:
-    return {ballot: step for ballot, step in steps.items() if step.time_ns < time_ns}
+    if instance.observed.requests is not None or not votes or acceptor in votes:
+        return
+    last_vote_ns = max(vote.time_ns for vote in votes.values())
+    for higher, _ in instance.promises.by_acceptor[acceptor].above(ballot, before_ns=last_vote_ns + 1):
+        yield _Opportunity(situations.VOTE_BELOW_PROMISE, ballot, higher)
 
 
 # -- what a learner can get wrong
@@ -331,4 +406,6 @@ def _were_counted(instance: _Instance, votes: dict[str, Step], by_ns: int) -> bo
     proposer = instance.proposer_of(votes)
     voters = {vote.line.node for vote in votes.values()}
     listeners = {proposer, *(node for node in observed.learners if node not in voters)} - {None}
-    return any(all(observed.reply_ns(vote, node, by_ns)[1] <= by_ns for vote in votes.values()) for node in listeners)
+    return any(
+        all(observed.latest_reply_ns(vote, node, by_ns) <= by_ns for vote in votes.values()) for node in listeners
+    )

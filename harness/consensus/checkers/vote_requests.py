@@ -9,10 +9,11 @@ import math
 import re
 from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping, Sequence
+from functools import cached_property
 from typing import NamedTuple
 
 from harness.consensus.checkers.printed_record import Step
-from harness.record.arrivals import Arrivals, Transmission
+from harness.record.arrivals import Arrivals, Transmission, sent_between
 from nemesis.plan import MILLISECOND
 
 BROADCAST_NS = 25 * MILLISECOND
@@ -23,6 +24,9 @@ SAMPLES = 200
 """So many votes show what the requests look like."""
 _NUMBER = re.compile(r"\d+")
 _NAME = re.compile(r"\b[A-Za-z_]+\b")
+
+_Content = tuple[str, str, int, str]
+"""(source, target, size, preview), which the copies of a message share."""
 
 
 class Phase2(NamedTuple):
@@ -66,13 +70,18 @@ class VoteRequests:
         original = self._request_of(vote) if self._was_asked(vote) else self._sent_with_own(vote, phase, node)
         if original is None:
             return []
-        sent = self._arrivals.sent(proposer, node, max(phase.begin_ns, original.sent_ns - BROADCAST_NS), phase.end_ns)
-        copies = [one for one in sent if one.sent_ns <= phase.chosen_ns or _is_same_text(one, original)]
-        copies = [one for one in copies if self._has_value(one, vote)]
-        broadcast = [one for one in copies if one.sent_ns <= original.sent_ns + BROADCAST_NS]
+        begin_ns = max(phase.begin_ns, original.sent_ns - BROADCAST_NS)
+
+        def last_request_ns(one: Transmission) -> float:
+            return phase.end_ns if _is_same_text(one, original) else min(phase.chosen_ns, phase.end_ns)
+
+        sent = self._arrivals.sent(proposer, node, begin_ns, original.sent_ns + BROADCAST_NS)
+        broadcast = [one for one in sent if one.sent_ns <= last_request_ns(one) and self._has_value(one, vote)]
         if not any(one.size == original.size or _form(one) == _form(original) for one in broadcast):
             return []
-        return _certain_arrivals_ns(broadcast, copies)
+        distinct = {_content(one): one for one in broadcast}
+        copies = [sent_between(self._copies[key], begin_ns, last_request_ns(one)) for key, one in distinct.items()]
+        return _certain_arrivals_ns(copies)
 
     def unanswered_arrivals_ns(self, promise: Step, phase: Phase2, node: str) -> list[float]:
         """The same for a ballot that nobody has voted in. Its request must name the ballot and the instance."""
@@ -80,9 +89,26 @@ class VoteRequests:
         if proposer is None:
             return []
         numbers = Counter(_NUMBER.findall(f"{promise.instance} {promise.ballot}"))
-        sent = self._arrivals.sent(proposer, node, phase.begin_ns, phase.end_ns)
-        requests = (one for one in sent if _is_text(one) and _form(one) in self._known_forms)
+        naming = (self._requests_by_number.get((proposer, node, number), []) for number in (None, *numbers))
+        requests = sent_between(min(naming, key=len), phase.begin_ns, phase.end_ns)
         return [one.arrived_ns for one in requests if numbers <= Counter(_NUMBER.findall(one.preview))]
+
+    @cached_property
+    def _copies(self) -> dict[_Content, list[Transmission]]:
+        copies = defaultdict(list)
+        for one in self._arrivals.all:
+            copies[_content(one)].append(one)
+        return copies
+
+    @cached_property
+    def _requests_by_number(self) -> dict[tuple[str, str, str | None], list[Transmission]]:
+        """(source, target, number) -> the messages that look like requests and have that number. None gives all."""
+        requests = defaultdict(list)
+        for one in self._arrivals.all:
+            if _is_text(one) and _form(one) in self._known_forms:
+                for number in {None, *_NUMBER.findall(one.preview)}:
+                    requests[one.source, one.target, number].append(one)
+        return requests
 
     def _was_asked(self, vote: Step) -> bool:
         """Whether its proposer is known to be on another node."""
@@ -108,12 +134,13 @@ class VoteRequests:
         return bool(first_item) and any(_contains(transmission.preview, text) for text in (first_item, in_base64))
 
 
-def _certain_arrivals_ns(broadcast: list[Transmission], copies: list[Transmission]) -> list[float]:
+def _content(transmission: Transmission) -> _Content:
+    return transmission.source, transmission.target, transmission.size, transmission.preview
+
+
+def _certain_arrivals_ns(copies: list[list[Transmission]]) -> list[float]:
     """If the proposer has sent different messages with the value, any may be the request. So all must have arrived."""
-    by_content: dict[tuple[int, str], list[float]] = defaultdict(list)
-    for one in copies:
-        by_content[one.size, one.preview].append(one.arrived_ns)
-    candidates = [by_content[content] for content in {(one.size, one.preview) for one in broadcast}]
+    candidates = [[one.arrived_ns for one in same] for same in copies]
     if len(candidates) == 1:
         return candidates[0]
     firsts_ns = [min(times_ns) for times_ns in candidates]

@@ -1,0 +1,74 @@
+"""Counting the opportunities for mistakes takes steps in proportion to the run. Steps are executed lines of Python."""
+
+import sys
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+
+from harness.consensus.checkers.mistake_opportunities import Electorate, Observed, count_exposures
+from harness.consensus.checkers.printed_record import Step
+from harness.consensus.checkers.vote_requests import VoteRequests
+from harness.record import situations
+from harness.record.arrivals import Arrivals, Transmission
+from harness.record.log_lines import LogLine
+
+ACCEPTORS = ("A", "B", "C")
+ROUND_NS = 100_000_000
+
+
+def executed_lines(work: Callable[[], object]) -> int:
+    lines = 0
+
+    def trace(*_: object) -> Any:
+        nonlocal lines
+        lines += 1
+        return trace
+
+    previous = sys.gettrace()
+    sys.settrace(trace)
+    try:
+        work()
+    finally:
+        sys.settrace(previous)
+    return lines
+
+
+def cost_of_duels(instances: int, ballots: int, *, has_messages: bool) -> int:
+    """Each ballot has its own proposer. Only the last gets a quorum of votes, and every third gets no vote."""
+    promises, votes, messages = [], [], []
+    for position in range(instances * ballots):
+        instance, ballot = map(str, divmod(position, ballots))
+        time_ns = position * ROUND_NS
+        is_last = int(ballot) == ballots - 1
+        request = f"accept {instance} {ballot} v{instance}"
+        for node in ACCEPTORS:
+            promises.append(Step(LogLine(time_ns, node, ""), node, instance, ballot, ""))
+            messages.append(Transmission(time_ns, time_ns + 1, node, f"P{ballot}", 2, "ok"))
+            messages.append(Transmission(time_ns + 2, time_ns + 3, f"P{ballot}", node, len(request), request))
+            if is_last or (node == "A" and int(ballot) % 3 != 1):
+                votes.append(Step(LogLine(time_ns + 4, node, ""), node, instance, ballot, f"v{instance}"))
+                messages.append(Transmission(time_ns + 4, time_ns + 5, node, "L", 2, "ok"))
+    reading = {str(ballot): (ballot,) for ballot in range(ballots)}
+    proposers = {ballot: f"P{ballot}" for ballot in reading}
+    observed = Observed()
+    if has_messages:
+        arrivals = Arrivals(messages)
+        observed = Observed(proposers, (), ["L"], arrivals, VoteRequests(arrivals, votes, proposers, str.split))
+    electorate = Electorate({node: node for node in ACCEPTORS}, 2, {})
+
+    def count() -> None:
+        assert count_exposures(promises, votes, reading, electorate, observed)[situations.VOTE_SHORT] == instances
+
+    return executed_lines(count)
+
+
+@pytest.mark.parametrize("has_messages", [False, True])
+@pytest.mark.parametrize(
+    ("small", "large"),
+    [pytest.param((12, 3), (120, 3), id="instances"), pytest.param((1, 40), (1, 400), id="ballots")],
+)
+def test_ten_times_the_run_takes_about_ten_times_the_steps(
+    small: tuple[int, int], large: tuple[int, int], has_messages: bool
+) -> None:
+    assert cost_of_duels(*large, has_messages=has_messages) < 12 * cost_of_duels(*small, has_messages=has_messages)
