@@ -11,6 +11,7 @@ import re
 import signal
 
 from harness.backends.contract import RunDisturbed
+from harness.record.pattern_search import first_match
 from nemesis.backend_interface import Evidence
 
 EXIT_OUTPUT_LINES = 5
@@ -44,7 +45,7 @@ def check_not_killed(who: str, code: int) -> None:
 def exit_evidence(code: int | None, lines: list[str], bug_line: str, process: str) -> Evidence:
     """``lines``: the last ``BUG_LINES`` of the program's output. ``process``: its name, if the node runs several."""
     evidence: Evidence = {"code": code, "said": "\n".join(lines[-EXIT_OUTPUT_LINES:])}
-    bugs = [line for line in lines if bug_line and re.search(bug_line, line)]
+    bugs = [line for line in lines if bug_line and first_match(re.compile(bug_line), line)]
     if bugs:
         evidence["bug"] = bugs[-1]
     if process:

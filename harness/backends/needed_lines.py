@@ -13,6 +13,7 @@ from harness.plugins.registry import plugin_of
 from harness.record import assertions
 from harness.record.line_matches import allowing_padding
 from harness.record.log_lines import ABRIDGED, LOAD_BEGINS, STAMP, searchable_lines
+from harness.record.pattern_search import first_match
 from harness.systems.loading.declared import declared_by
 from harness.systems.system import System
 
@@ -65,4 +66,4 @@ class NeededLines:
         if assertions.KEY in text or LOAD_BEGINS in text:
             return True
         variants = {text, text.replace("\0", "").replace(ABRIDGED, "")}
-        return any(pattern.search(variant) for pattern in self._patterns for variant in variants)
+        return any(first_match(pattern, variant) for pattern in self._patterns for variant in variants)

@@ -33,6 +33,7 @@ from harness.record.log_lines import (
     STAMP,
     THINNED,
 )
+from harness.record.pattern_search import first_match
 from harness.record.unmasked_logs import start_copy
 from harness.redaction.masking import Mask
 from harness.text.ansi import CONTROL_SEQUENCE
@@ -274,9 +275,10 @@ class OutputLog:
         self._stored.append(masked, seconds, pid)
 
     def _matching_events(self, lines: bytes) -> list[str]:
-        if not any(pattern.search(lines) for pattern in self._events.values()):
+        if not any(first_match(pattern, lines) for pattern in self._events.values()):
             return []
-        return [name for line in lines.splitlines() for name, pattern in self._events.items() if pattern.search(line)]
+        events = self._events.items()
+        return [name for line in lines.splitlines() for name, pattern in events if first_match(pattern, line)]
 
 
 def _without_colours(lines: bytes) -> bytes:

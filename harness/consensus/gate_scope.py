@@ -10,6 +10,7 @@ from typing import Any
 from harness.consensus.clients.submissions import FIRST_VALUE
 from harness.consensus.fault_model import fault_model
 from harness.consensus.system import LOAD_HOOKS, load_hook, may_restart
+from harness.record.pattern_search import all_matches, first_match
 from harness.regression.system.scope import aspects, patterns, system_members
 from harness.regression.system.scope.aspects import Aspect, Evidence, Loss
 from harness.regression.system.scope.patterns import Fields, matched_only_by, quoted, varying_remainder
@@ -66,7 +67,7 @@ def _fewer_items(old: Any, new: Any, evidence: Evidence | None) -> Iterator[Loss
     """Only the items of a learned value must have been submitted, so the rest of it goes unchecked."""
     if evidence is None or old["items"] == new["items"]:
         return
-    matches = (re.search(new["learned"], f"{line.text}\n") for line in evidence.head.lines)
+    matches = (first_match(re.compile(new["learned"]), f"{line.text}\n") for line in evidence.head.lines)
     values = {match.groupdict().get("value") or "" for match in matches if match}
     captured = {value: (_in_items(old["items"], value), _in_items(new["items"], value)) for value in sorted(values)}
     # A value without items is checked whole.
@@ -76,7 +77,7 @@ def _fewer_items(old: Any, new: Any, evidence: Evidence | None) -> Iterator[Loss
 
 
 def _in_items(pattern: str, value: str) -> set[int]:
-    matches = re.finditer(pattern, value) if pattern else ()
+    matches = all_matches(re.compile(pattern), value) if pattern else ()
     spans = (match.span("value" if match.groupdict().get("value") else 0) for match in matches)
     return {position for span in spans for position in range(*span)}
 

@@ -3,6 +3,8 @@
 import re
 from functools import lru_cache
 
+from harness.record.pattern_search import all_matches, first_match
+
 _ESCAPE_OR_CLASS = re.compile(r"\\.|\[\^?\]?(?:\\.|[^\]])*\]")
 _NAMED_GROUP = re.compile(r"\(\?P<\w+>(?:[^()]|\([^()]*\))*\)")
 _SYNTAX_WITH_LETTERS = re.compile(r"\(\?(?:P[<=]\w+|[a-zA-Z-]+)")
@@ -26,7 +28,7 @@ def matches_from(first: re.Match[str]) -> list[re.Match[str]]:
     A pattern without a keyword, such as ``(?P<value>\d+)``, also fits the remark in ``1000007 (took 12 ms)``. Its later
     matches therefore count only if the rest of the line is a list of them, as in ``1000007, 1000008``.
     """
-    later = [match for match in first.re.finditer(first.string, first.end()) if match[0].strip()]
+    later = [match for match in all_matches(first.re, first.string, first.end()) if match[0].strip()]
     if not later:
         return [first]
     matches = [first, *later]
@@ -50,7 +52,7 @@ def _is_list(matches: list[re.Match[str]]) -> bool:
 
 
 def count_matches(pattern: re.Pattern[str], line: str) -> int:
-    first = pattern.search(line)
+    first = first_match(pattern, line)
     return len(matches_from(first)) if first else 0
 
 
@@ -77,10 +79,10 @@ def swallows_another(match: re.Match[str]) -> bool:
     starts = _group_starts(match)
     if not starts or not has_keyword(pattern.pattern):
         return False
-    in_last_group = pattern.search(line, max(starts), match.end())
+    in_last_group = first_match(pattern, line, max(starts), match.end())
     if in_last_group and min(_group_starts(in_last_group), default=0) > max(starts):
         return True
-    before_first_group = pattern.search(line, match.start(), min(starts))
+    before_first_group = first_match(pattern, line, match.start(), min(starts))
     return bool(before_first_group and _group_starts(before_first_group))
 
 

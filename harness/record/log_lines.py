@@ -18,6 +18,7 @@ import msgspec
 
 from harness.record.line_authors import UNKNOWN, read_authors
 from harness.record.line_matches import allowing_padding, count_matches, matches_from
+from harness.record.pattern_search import first_match
 from harness.record.printed_text import decoded, searchable, shown, without_unfinished_end
 from harness.record.unmasked_logs import unmasked
 from harness.stored.logs import migrated_start_up
@@ -120,7 +121,7 @@ class LogFile:
         if ABRIDGED not in self.text:
             return 0
         ends = (text.replace(ABRIDGED, "") for _, text, _ in self._rows if ABRIDGED in text)
-        return sum(1 for text in ends if pattern.search(text))
+        return sum(1 for text in ends if first_match(pattern, text))
 
     def search(self, pattern: re.Pattern[str]) -> Iterator[tuple[LogLine, re.Match[str]]]:
         """The complete lines in which the pattern occurs. The pattern may match the line's trailing newline."""
@@ -131,7 +132,7 @@ class LogFile:
     def _search(self, pattern: re.Pattern[str]) -> Iterator[tuple[LogLine, re.Match[str]]]:
         has_stray_bytes = self.text is not self._decoded
         for stamp, text, pid in self._rows:
-            match = pattern.search(searchable(text) if has_stray_bytes else text)
+            match = first_match(pattern, searchable(text) if has_stray_bytes else text)
             if match and text[-1:] == "\n" and ABRIDGED not in text:
                 yield self._line(stamp, text, pid), match
 
@@ -142,7 +143,7 @@ class LogFile:
     def search_cut(self, pattern: re.Pattern[str]) -> Iterator[tuple[LogLine, re.Match[str]]]:
         """Like ``search``, for the lines without a newline. They are searched as if they had one."""
         for stamp, text, pid in self._cut_rows:
-            if match := pattern.search(searchable(without_unfinished_end(text) + "\n")):
+            if match := first_match(pattern, searchable(without_unfinished_end(text) + "\n")):
                 yield self._line(stamp, text, pid), match
 
     def near_miss(self, pattern: re.Pattern[str]) -> LogLine | None:

@@ -38,6 +38,7 @@ from harness.findings import python_tracebacks
 from harness.record.contacts import CONTACTS, Contacts
 from harness.record.excuses import UNCONFIRMED_EXIT
 from harness.record.log_lines import LogLine
+from harness.record.pattern_search import first_match
 from harness.record.periods import merged
 from harness.record.rows import FaultEvent
 from harness.systems.loading.declared import NOTE
@@ -271,7 +272,7 @@ def fatal_signal(case: Case, stop: Stop) -> int:
 
 def is_expected(case: Case, stop: Stop) -> bool:
     pattern = declared(case).expected_errors
-    if not pattern or not re.search(pattern, _own_text(stop.output), re.MULTILINE):
+    if not pattern or not first_match(re.compile(pattern, re.MULTILINE), _own_text(stop.output)):
         return False
     if stop.code in _MEMORY_ERRORS:
         return re.search(pattern, "Segmentation fault") is not None

@@ -12,6 +12,7 @@ from harness.failures.explaining.quoting import log_text
 from harness.failures.explaining.subject import Subject
 from harness.findings.error_lines import error_at
 from harness.record.log_lines import LogLine
+from harness.record.pattern_search import first_match
 from nemesis.plan import SECOND
 
 SHAPE_CHARACTERS = 80
@@ -89,7 +90,7 @@ class Logs:
         return [line for line in self.between(node, from_ns, until_ns) if self._is_declared(line)]
 
     def _is_declared(self, line: LogLine) -> bool:
-        return any(pattern.search(line.text) for pattern in self._declared)
+        return any(first_match(pattern, line.text) for pattern in self._declared)
 
     def _strength(self, line: LogLine) -> float:
         error = _error_kind(line)

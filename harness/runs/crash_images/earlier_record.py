@@ -12,6 +12,7 @@ from harness.backends.virtual.crash_images import Situation
 from harness.clients.resuming import EARLIER_HISTORY
 from harness.record.availability import READS
 from harness.record.log_lines import STAMP
+from harness.record.pattern_search import first_match
 from harness.record.printed_text import decoded, searchable
 from harness.record.rows import NO_NODE, FaultEvent, Operation, RecordedRun, RowWriter
 from harness.redaction.masking import PLACEHOLDER
@@ -78,7 +79,7 @@ def _matching_lines(log: Path, patterns: list[str]) -> Iterator[tuple[int, bytes
             stamp = STAMP.match(line)
             if stamp is None or PLACEHOLDER.search(line):
                 continue
-            if any(pattern.search(searchable(line[stamp.end() :])) for pattern in compiled):
+            if any(first_match(pattern, searchable(line[stamp.end() :])) for pattern in compiled):
                 yield round(float(stamp[1]) * SECOND), data
 
 

@@ -7,6 +7,7 @@ from harness.backends.virtual.kernel.scheduler import Scheduler
 from harness.backends.virtual.network.arrivals import Arrivals
 from harness.record.line_matches import matches_from
 from harness.record.log_lines import searchable_lines
+from harness.record.pattern_search import first_match
 from harness.record.step_fields import StepReader
 from nemesis.triggers.printed_steps import OF_MESSAGES, REPLIED, STEP, Party, PrintedStep
 
@@ -25,7 +26,7 @@ class StepFinder:
         thread = self._scheduler.thread_in_call()
         party = self._arrivals.party(node, thread.process.pid if thread else 0)
         for line in searchable_lines(lines):
-            firsts = ((kind, reader.pattern.search(line)) for kind, reader in self._readers.items())
+            firsts = ((kind, first_match(reader.pattern, line)) for kind, reader in self._readers.items())
             found = [(kind, match) for kind, first in firsts if first for match in matches_from(first)]
             for kind, match in sorted(found, key=lambda one: one[1].start()):
                 fields = self._readers[kind].fields(match)

@@ -8,6 +8,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from typing import Any, NamedTuple
 
 from harness.record.line_matches import count_matches
+from harness.record.pattern_search import first_match
 from harness.regression.system.scope.aspects import Aspect, Evidence, Line, Loss
 from harness.regression.system.scope.examples import examples
 from harness.systems.loading.hooks import log_files_of
@@ -192,7 +193,7 @@ def _why_captures_less(old: Reading, new: Reading, fields: Fields, lines: Sequen
 
 def _span(reading: Reading, field: str, text: str) -> set[int]:
     """The positions that the field's groups capture."""
-    match = re.search(reading.pattern, text)
+    match = first_match(re.compile(reading.pattern), text)
     assert match is not None
     return {position for name in _groups(reading, field) for position in range(*match.span(name))}
 
