@@ -5,6 +5,7 @@ from pathlib import Path
 from pkgutil import resolve_name
 
 from harness.files import write_atomically
+from reports.figures.picture_stamp import Stamp
 from reports.formats import junit, summary
 from reports.loading import load
 from reports.model import RunModel
@@ -62,7 +63,7 @@ def render_run(directory: Path, baseline: Path | None = None, *, with_pictures: 
 
 
 def redraw(directory: Path, name: str) -> list[str]:
-    """Draw one of the run's pictures again, if it has that. Returns the warnings."""
+    """Bring one of the run's pictures up to date, if it has that. Returns the warnings."""
     if not (directory / name).is_file():
         return []
     _, warnings = draw_all(load(directory), [name])
@@ -70,21 +71,25 @@ def redraw(directory: Path, name: str) -> list[str]:
 
 
 def draw_all(model: RunModel, names: Iterable[str] = PICTURES) -> tuple[list[Path], list[str]]:
-    """Write the run's pictures and remove stale ones.
+    """Write the run's pictures, except those that are current, and remove stale ones.
 
     Returns the paths, and a warning for each that could not be drawn.
     """
     written = []
     warnings = []
+    stamp = Stamp(model)
     for name in names:
         draw = PICTURES[name]
         path = model.directory / name
+        if stamp.is_on(path):
+            written.append(path)
+            continue
         try:
             picture = None if model.why_unmeasured and name != "spacetime.png" else draw(model)
             if picture is None:
                 path.unlink(missing_ok=True)
             else:
-                write_atomically(path, picture)
+                write_atomically(path, stamp.added_to(picture, name))
                 written.append(path)
         except Exception as error:
             cause = f"{type(error).__name__}: {error}"
