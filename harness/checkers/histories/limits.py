@@ -18,7 +18,15 @@ MAX_RATIO = 200
 RATIO_APPLIES_ABOVE_BYTES = 64 * MB
 VALUE_TOO_LARGE = f"a value is larger than the limit of {MAX_VALUE_BYTES // MB} MB; record a hash of it instead"
 TOO_DEEP = f"values are nested more deeply than the limit of {MAX_DEPTH} levels"
+_SPLIT = "split it by key and check each part"
 _NOT_BLANK = re.compile(rb"\S")
+
+
+def expect_file_size(name: Path | str, size: int) -> None:
+    """Raise FormatError if a file is too large, before any of it is read."""
+    if size > MAX_UNPACKED_BYTES:
+        what = f"it has {size // MB:,} MB, and the limit is {MAX_UNPACKED_BYTES // MB:,} MB; {_SPLIT}"
+        raise FormatError(name, 1, what)
 
 
 def expect_unpacked_size(name: Path | str, unpacked: int, stored: int) -> None:
@@ -29,7 +37,7 @@ def expect_unpacked_size(name: Path | str, unpacked: int, stored: int) -> None:
     allowed = max(3 * stored, min(MAX_UNPACKED_BYTES, max(RATIO_APPLIES_ABOVE_BYTES, MAX_RATIO * stored)))
     if stored and unpacked > allowed:
         limit = f"{MAX_UNPACKED_BYTES // MB} MB, and {MAX_RATIO} times the packed size"
-        advice = "unpack the history yourself and check that"
+        advice = _SPLIT if unpacked > MAX_UNPACKED_BYTES else "unpack the history yourself and check that"
         what = f"it unpacks to more than {allowed // MB} MB (the limit is {limit}); {advice}"
         raise FormatError(name, 1, what)
 
@@ -76,4 +84,4 @@ def report_exhaustion(path: Path | str) -> Iterator[None]:
     except RecursionError:
         raise ValueError(f"{path}: {TOO_DEEP}") from None
     except MemoryError:
-        raise ValueError(f"{path}: the history does not fit in memory; split it by key and check each part") from None
+        raise ValueError(f"{path}: the history does not fit in memory; {_SPLIT}") from None

@@ -16,7 +16,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any, Self
 
 from harness.checkers.histories.events import FormatError
-from harness.checkers.histories.limits import expect_unpacked_size
+from harness.checkers.histories.limits import expect_file_size, expect_unpacked_size
 from harness.checkers.histories.text_file import Part
 
 JEPSEN_BINARY = b"JEPSEN"
@@ -112,7 +112,9 @@ class HistorySource:
         return list(map(open_part, chosen))
 
     def _file_part(self, file: Path) -> Part:
-        return Part(str(file), lambda: file.open("rb"), self.encoding, self._files, file.stat().st_size)
+        size = file.stat().st_size
+        expect_file_size(file, size)
+        return Part(str(file), lambda: file.open("rb"), self.encoding, self._files, size)
 
     def _member_part(self, name: str, open_member: Callable[[str], Any]) -> Part:
         size = self.path.stat().st_size

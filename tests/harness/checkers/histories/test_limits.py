@@ -116,3 +116,12 @@ def test_command_line_escapes_whatever_a_command_prints(capsys: pytest.CaptureFi
     with pytest.raises(SystemExit):
         cli.main([])
     assert capsys.readouterr().err == "a\\u001b[2Jb\\u0007\\u001b[32m\n"
+
+
+def test_plain_file_beyond_the_size_limit_is_refused_unread(tmp_path: Path) -> None:
+    with (tmp_path / "history.json").open("wb") as file:
+        file.write((RECORD % 1).encode() * 100)
+        file.truncate(limits.MAX_UNPACKED_BYTES + limits.MB)  # sparse
+    for path in tmp_path, tmp_path / "history.json":
+        with pytest.raises(ValueError, match="it has 1,025 MB, and the limit is 1,024 MB"):
+            check_file(path)
