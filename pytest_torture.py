@@ -6,6 +6,8 @@ of it until a test asks for the fixture, because a project may have its own ``ha
 
 from __future__ import annotations
 
+import sys
+from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -13,7 +15,37 @@ from typing import TYPE_CHECKING
 import pytest
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from harness.pytest_fixture import Torture
+
+_PACKAGES = ("harness", "nemesis", "paxos_impl", "reports")
+
+
+class _WithoutRewriting:
+    """Finds the harness's own modules before pytest does.
+
+    pytest would rewrite the assertions in all packages of a plugin, which takes seconds and ignores their bytecode.
+    """
+
+    def find_spec(self, name: str, path: Sequence[str] | None, target: object = None) -> ModuleSpec | None:
+        package = name.partition(".")[0]
+        if package not in _PACKAGES or not path:
+            return None
+        own_directory = Path(__file__).with_name(package)
+        is_own = all(Path(directory).is_relative_to(own_directory) for directory in path)
+        return PathFinder.find_spec(name, path) if is_own else None
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
+    finder = _WithoutRewriting()
+    sys.meta_path.insert(0, finder)
+
+    def remove_finder() -> None:
+        sys.meta_path[:] = [other for other in sys.meta_path if other is not finder]
+
+    early_config.add_cleanup(remove_finder)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -215,3 +215,21 @@ def test_system_beside_the_test_may_have_dot_py_in_its_directory(pytester, runs)
     pytester.makepyfile(TEST.replace("my_store.py", ".pyenv/my_store.py"))
     pytester.runpytest_inprocess()
     assert runs.called[0]["system"] == f"{file} --slow"
+
+
+@pytest.mark.slow
+def test_only_the_users_modules_are_rewritten(pytester: pytest.Pytester) -> None:
+    """From a wheel, pytest marks every package of the plugin. A project may have a package of the same name."""
+    pytester.makeconftest("import pytest\npytest.register_assert_rewrite('harness', 'reports')")
+    pytester.makepyfile(
+        **{"reports/__init__": "", "reports/own": ""},
+        test_imports="""
+        import harness.errors
+        import reports.own
+
+        def test_rewritten():
+            assert "Rewriting" in type(reports.own.__loader__).__name__
+            assert "Rewriting" not in type(harness.errors.__loader__).__name__
+        """,
+    )
+    pytester.runpytest_subprocess().assert_outcomes(passed=1)
