@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from harness.backends.contract import CannotRun
-from harness.backends.virtual.tracer.processor_limit import BurstLimit
+from harness.backends.virtual.tracer.processor_limit import BurstLimit, OutputLimit
 from harness.campaigns.tasks import Task, run_task
 from harness.errors import UserError
 from harness.failures.reproducing.recorded_runner import RecordedRunner
@@ -92,7 +92,9 @@ def test_limit_under_load_is_the_result_of_the_run(tmp_path, server, named):
     ("loop", "system", "named"),
     [
         pytest.param("print(sum(range(10**5)))", "processor_s = 2", "n1 used the most", marks=pytest.mark.slow),
-        pytest.param("print('retrying')", "", "n1 calls `write` in a tight loop", marks=pytest.mark.nightly),
+        pytest.param("os.write(1, b'')", "", "n1 calls `write` in a tight loop", marks=pytest.mark.nightly),
+        pytest.param("print('retrying')", "", "n1 prints too much", marks=pytest.mark.nightly, id="many writes"),
+        pytest.param("print('retrying\\n' * 500)", "", "n1 prints too much", marks=pytest.mark.slow, id="many lines"),
     ],
 )
 def test_run_ends_at_its_processor_limit(tmp_path, loop, system, named):
@@ -111,6 +113,22 @@ def test_only_a_long_burst_ends_a_run(start_s, costs_s, is_ended):
     limit = BurstLimit(start_s, 0)
     used_s = accumulate(costs_s, initial=start_s)
     assert any(limit.excess(total_s, second) for second, total_s in enumerate(used_s)) == is_ended
+
+
+@pytest.mark.parametrize(
+    ("data", "writes", "virtual_s", "is_ended"),
+    [
+        pytest.param(b"x\n", 99_000, 0, False, id="a burst within the allowance"),
+        pytest.param(b"x\n", 101_000, 0, True, id="a burst beyond it"),
+        pytest.param(b"x\n" * 1000, 3000, 3.1, False, id="lines at a steady rate below the limit"),
+        pytest.param(b"x\n" * 1000, 3000, 1.5, True, id="lines at twice the limit"),
+        pytest.param(b"x" * (1 << 20), 260, 0, True, id="bytes"),
+    ],
+)
+def test_only_output_beyond_the_allowance_ends_a_run(data, writes, virtual_s, is_ended):
+    limit = OutputLimit()
+    after_long_silence_s = (100 + virtual_s * write / writes for write in range(writes))
+    assert any(limit.is_exceeded_by(data, time_s) for time_s in after_long_silence_s) == is_ended
 
 
 @pytest.mark.nightly

@@ -2,11 +2,11 @@
 
 The default limits grow with virtual time, so that a long run needs no setting. The one for busy loops counts system
 calls, so it ends each replay at the same moment. With ``virtual.limits_bursts``, a run cannot save up its allowance.
-``virtual.processor_s`` replaces all three.
+The limit on a node's output ends each replay at the same moment too. ``virtual.processor_s`` replaces all of them.
 """
 
 import resource
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 
 from harness.backends.virtual.kernel.machine import Machine
@@ -26,6 +26,9 @@ BUSY_CALLS = 1_000_000
 BUSY_CALLS_OF_CALM_RUN = 100_000
 """With ``virtual.busy_waits``, the limit for a load without faults. No recovery will end such a loop."""
 BUSY_CALLS_PER_VIRTUAL_SECOND = 20_000
+PRINTS_PER_VIRTUAL_SECOND = 100_000
+LINES_PER_VIRTUAL_SECOND = 1_000_000
+PRINTED_MB_PER_VIRTUAL_SECOND = 256
 INSPECTED_FACTOR = 10
 """A run that is observed or traced may cost this many times as much."""
 _ADVICE = "If the system needs more, set `processor_s` in its class, or `virtual.processor_s` in a stored plan."
@@ -57,6 +60,22 @@ class BurstLimit:
         return f"the run has needed {cost_s:,.0f} s of processor time for its last {length_s:.1f} s of virtual time"
 
 
+class OutputLimit:
+    """A leaky bucket, which a node's output fills and virtual time drains. It holds the allowance of one second."""
+
+    def __init__(self) -> None:
+        self._empty_at_s = 0.0
+
+    def is_exceeded_by(self, data: bytes, virtual_s: float) -> bool:
+        cost_s = max(
+            1 / PRINTS_PER_VIRTUAL_SECOND,
+            data.count(b"\n") / LINES_PER_VIRTUAL_SECOND,
+            len(data) / (PRINTED_MB_PER_VIRTUAL_SECOND << 20),
+        )
+        self._empty_at_s = max(self._empty_at_s, virtual_s) + cost_s
+        return self._empty_at_s > virtual_s + 1
+
+
 class ProcessorLimit:
     def __init__(self, setup: Setup, machines: Sequence[Machine], place_of: Callable[[Thread], str]) -> None:
         self._setup = setup
@@ -67,6 +86,7 @@ class ProcessorLimit:
         """The number of calls for each machine and system call."""
         self._busy_allowance = BUSY_CALLS
         self._bursts: BurstLimit | None = None
+        self._outputs: defaultdict[int, OutputLimit] = defaultdict(OutputLimit)
 
     def on_load_begins(self) -> None:
         virtual = self._setup.virtual
@@ -101,6 +121,17 @@ class ProcessorLimit:
             f"({calls:,} calls without a wait in {self._virtual_s():.1f} s of virtual time){place}. See its log, and "
             f"make that loop sleep or wait. {_ADVICE}"
         )
+
+    def count_output(self, machine: Machine, data: bytes, log_name: str) -> None:
+        """Raises LimitExceeded."""
+        if not data or self._setup.virtual.processor_s:
+            return
+        if self._outputs[machine.number].is_exceeded_by(data, self._virtual_s()):
+            raise LimitExceeded(
+                f"{self._name(machine)} prints too much: the limit is {PRINTS_PER_VIRTUAL_SECOND:,} writes, "
+                f"{LINES_PER_VIRTUAL_SECOND:,} lines or {PRINTED_MB_PER_VIRTUAL_SECOND} MB in a virtual second. "
+                f"See the end of logs/{log_name}, and make that loop wait or print less. {_ADVICE}"
+            )
 
     def _allowed_busy_calls(self) -> float:
         return self._busy_allowance + BUSY_CALLS_PER_VIRTUAL_SECOND * self._virtual_s()
