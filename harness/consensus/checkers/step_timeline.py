@@ -13,7 +13,8 @@ class StepTimeline:
     """Steps with their ballots. Of those with the same time, the one that is given first counts as the latest."""
 
     def __init__(self, steps: Iterable[tuple[Ballot, Step]] = ()) -> None:
-        self._steps = sorted(list(steps)[::-1], key=lambda one: one[1].time_ns)
+        latest_first = sorted(steps, key=lambda one: one[1].time_ns, reverse=True)
+        self._steps = latest_first[::-1]
         self._times_ns = [step.time_ns for _, step in self._steps]
         self._highest = list(accumulate((ballot for ballot, _ in self._steps), max))
         """The highest ballot up to each step."""
