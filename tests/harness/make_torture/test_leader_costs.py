@@ -54,9 +54,9 @@ def test_longest_wait_is_that_of_the_raw_history(model):
 def test_costs_add_up_to_those_of_the_run_after_its_first_election(model):
     costs = leader_costs(model, PLAN).values()
     metrics = model.results.metrics
-    first_election, *outages = model.service_level.overall.outages
+    outages = model.service_level.overall.outages
     unserved = metrics["operations_due"] - metrics["operations_served"]
-    unserved -= count_unstarted(model.fault_rows, model.started_ns + first_election[1])
+    unserved -= count_unstarted(model.fault_rows, model.started_ns + metrics["measured_from_ns"])
     assert sum(cost.unserved for cost in costs) == unserved > 0
     assert sum(cost.outage_ns for cost in costs) == pytest.approx(total_ns(outages), rel=0.02)
 
