@@ -2,18 +2,23 @@
 
 import base64
 import io
+import json
 import re
+from dataclasses import replace
 from urllib.parse import unquote
 
 import pytest
 from PIL import Image
 from PIL.PngImagePlugin import PngInfo
 
-from harness.make_torture.outcome import Outcome
+from harness.make_torture.outcome import Outcome, add_evidence
 from harness.make_torture.page import write_summary
 from harness.make_torture.screen import STATUSES
+from harness.record.results import SHRINK_FACTS, SHRUNK_RUN, read_results
 from reports.figures.picture_header import HEADER_ROWS
+from reports.text.failure import statement
 from tests.harness.make_torture.test_result_screen import crowded_outcomes
+from tests.reports.conftest import write_run
 
 
 @pytest.mark.parametrize("exit_code", STATUSES)
@@ -69,3 +74,14 @@ def test_page_says_whether_the_learners_agreed(parts, answer, tmp_path):
     outcomes = [Outcome(f"part {number}", 0, **fields) for number, fields in enumerate(parts)]
     header, _, _ = write_summary(tmp_path, outcomes, "make torture").read_text().partition("</header>")
     assert answer in header
+
+
+def test_shrunk_failure_is_told_from_the_shrunk_run_alone(tmp_path):
+    original = write_run(tmp_path / "run", "linearizability", operations=40, seed=1)
+    shrunk = write_run(original / SHRUNK_RUN, "agreement", operations=40, seed=2)
+    facts = {"rule": "agreement/two-values", "faults_before": 4, "faults_after": 1, "replays": 9, "minimal": True}
+    (shrunk / SHRINK_FACTS).write_text(json.dumps(facts | {"sentences": [], "summary": "a0 was killed"}))
+    outcome = Outcome("search", 1, sentence="what the original run showed", failure=original)
+    add_evidence(outcome)
+    assert outcome.sentence == statement(read_results(shrunk).violations[0])
+    assert "Faults: a0 was killed" in write_summary(tmp_path, [replace(outcome, commands=["torture"])], "").read_text()
