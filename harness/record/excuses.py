@@ -103,7 +103,8 @@ RULES = {
     ),
     "error/without-fault": Rule(
         "an error of the client while no fault is active",
-        "the [recovery](../reference/verdicts.md#recovery) and the [old keys](checks.md#old-keys) are checked separately",
+        "the [recovery](../reference/verdicts.md#recovery) "
+        "and the [old keys](../reference/verdicts.md#old-keys) are checked separately",
     ),
     "state/rollback-after-damage": Rule(
         "a decrease of a `never_decreases` number",
@@ -142,7 +143,8 @@ RULES = {
     "outage/lasting": Rule(
         "10 s in which no write succeeds although a majority is healthy, "
         "or in which one healthy node serves nothing while two others serve",
-        "a fault was active, or the outage is [shorter than the recovery time](checks.md#quiet-periods). No verification fails",
+        "a fault was active, "
+        "or the outage is [shorter than the recovery time](../reference/verdicts.md#quiet-periods). No verification fails",
         is_warning=True,
     ),
     "outage/stays-degraded": Rule(
@@ -153,11 +155,11 @@ RULES = {
     ),
     "outage/unusual-refusal": Rule(
         "a node that refuses the final reads with an error that its peers never gave",
-        "another node answers them, and the run does not show that [every node must serve](checks.md#recovery)",
+        "another node answers them, and the run does not show that [every node must serve](../reference/verdicts.md#recovery)",
         is_warning=True,
     ),
     "outage/refused-key": Rule(
-        "an [old key](checks.md#old-keys) of a specification that takes no more changes",
+        "an [old key](../reference/verdicts.md#old-keys) of a specification that takes no more changes",
         "the client only raises `Refused`, which may be the right answer in that key's state",
         is_warning=True,
     ),
@@ -231,7 +233,7 @@ RULES = {
         is_inconclusive=True,
     ),
     UNCONFIRMED_IMAGE: Rule(
-        "a violation in a [crash test](search.md#crash-images)",
+        "a violation in a [crash test](../reference/campaigns.md#crash-tests)",
         "a full run with the same crash did not fail, in up to six tries. The whole campaign is then inconclusive",
         is_inconclusive=True,
         is_warning=True,

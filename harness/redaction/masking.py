@@ -1,6 +1,6 @@
 """Decides which values of variables are secrets, and replaces secrets with ``${secret:NAME}``.
 
-``secret_files.py`` has the rule for files. See docs/internals/secrets.md.
+``secret_files.py`` has the rule for files. See docs/reference/trust.md.
 """
 
 import operator

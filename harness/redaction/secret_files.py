@@ -1,4 +1,4 @@
-"""Decides which files are secret, and which values in a file are secrets. See docs/internals/secrets.md.
+"""Decides which files are secret, and which values in a file are secrets. See docs/reference/trust.md.
 
 Bundles leave these files out, and every mask hides these values.
 """

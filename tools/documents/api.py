@@ -101,7 +101,7 @@ MAIN_MEMBERS: dict[type, str] = {
 TOPICS = {
     "[Larger deployments and first starts](your-system.md)": "cluster_sizes client_roles test_first_boot child_faults",
     "[Applications](applications.md)": "trusted",
-    "[Boxes](boxes.md)": "isolated shared_directories refuses_root",
+    "[Boxes](network.md#boxes)": "isolated shared_directories refuses_root",
     "[Virtual time](virtual.md)": "start_date memory_mb processor_s processors whole_messages busy_waits",
     "[The disk](disk.md)": "disk_mb storage_promises corruptions",
     "[Workloads](workloads.md)": "complete_watches workload_settings",
@@ -120,7 +120,7 @@ OVERVIEW = {
     "talk to it, [in any language](clients.md)": "connect connect_cluster client_command",
     "choose the [workload](workloads.md), or give a [specification](specifications.md)": "workload consistency",
     "give a slow system more time": "start_timeout_s operation_timeout_s recovery_s failover_s",
-    "[aim faults](aiming.md)": "leader log_events",
+    "[aim faults](disk.md#aiming-at-one-call)": "leader log_events",
     "add [operator actions](workloads.md#operator-actions), and vary the configuration": "actions undoes removes_node settings",
     "say what it does not [tolerate](verdicts.md#recovery)": "excluded_faults read_only_after",
     "say what its [storage](disk.md) promises": "storage_promises corruptions",

@@ -20,8 +20,8 @@ _COMMON_OPTIONS = re.compile(r"^  (-h, --help +Show this message|--json +Print o
 _OPTION = re.compile(r"^  (?:-\w, )?(?P<flag>--[\w-]+).*\n(?:   .*\n)*", re.MULTILINE)
 _SECTION_TITLE = re.compile(r"^\S.*:\n", re.MULTILINE)
 _EMPTY_SECTION = re.compile(r"^\S.*:\n(?:\n|\Z)", re.MULTILINE)
-_SPECIALIZED = ("maelstrom", "profile", "matrix", "compare", "costs")
-"""The page only names the options of these commands, which have pages of their own or are for maintainers."""
+_MAIN_COMMANDS = ("run", "simulate", "gate")
+"""The page describes the options of these commands, and only names those of the others."""
 EXIT_CODES = """\
 | code | means |
 |---|---|
@@ -46,7 +46,7 @@ def reference() -> str:
         assert command is not None
         description, options = _split_at_options(_help(command, f"torture {name}"))
         parts.append(f"## torture {name}\n")
-        if name in _SPECIALIZED:
+        if name not in _MAIN_COMMANDS:
             flags = ", ".join(f"`{option['flag']}`" for option in _OPTION.finditer(options))
             parts += [_block(description), f"`--help` describes its options: {flags}.\n"]
         else:

@@ -25,7 +25,6 @@ from nemesis.faults.fault import Fault
 from nemesis.plan import Costs, Plan
 from nemesis.plan.client_script import Call
 from nemesis.plan.clockless_steps import Step
-from nemesis.strategies import STRATEGIES
 from nemesis.triggers import BLACK_BOX_EVENTS, WATCHABLE
 from nemesis.triggers.printed_steps import EVENTS as STEP_EVENTS
 from nemesis.triggers.printed_steps import STEP
@@ -190,16 +189,6 @@ def maelstrom_workloads() -> str:
     return markdown_table(("`-w`", "what the clients do", "[model](histories.md)"), rows)
 
 
-def portfolio() -> str:
-    weights = {name: strategy.weight for name, strategy in STRATEGIES.items() if strategy.weight}
-    total = sum(weights.values())
-    rows = (
-        (f"`{name}`", f"{100 * weights[name] / total:.0f} %", STRATEGIES[name].about)
-        for name in sorted(weights, key=lambda name: -weights[name])
-    )
-    return markdown_table(("strategy", "weight", "faults"), rows)
-
-
 def models() -> str:
     return markdown_table(("model", "operations"), ((f"`{name}`", model.about) for name, model in MODELS.items()))
 
@@ -221,7 +210,6 @@ TABLES: dict[str, Callable[[], str]] = {
     "gate costs": lambda: markdown_table(gate_costs.HEADINGS, gate_costs.rows()),
     "models": models,
     "maelstrom workloads": maelstrom_workloads,
-    "portfolio": portfolio,
     "system": api.system_overview,
     "workloads": workloads,
 }

@@ -40,7 +40,7 @@ necessary faults, and a miss is due to its search or its checks.
 
 **These scores are not blind**: several of the search's scenarios are modelled on the bugs of the first table.
 Each release had one short campaign, and another seed finds other bugs.
-[Measurements](../reference/measured.md#real-bugs) has a blind score, and that of longer searches on three of these releases.
+[Measurements](../reference/measured.md#real-bugs) has blind scores for other programs.
 """
 
 ScoresBySide = dict[str, dict[str, Score]]
