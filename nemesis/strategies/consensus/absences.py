@@ -20,14 +20,13 @@ from nemesis.strategies.consensus.stage_faults import Stage, StageFaults, one_wa
 from nemesis.strategies.consensus.stop_events import DECIDED, nth
 from nemesis.triggers.printed_steps import REPLY_AFTER_RETURN, STEP
 
-INSTANCES_IN_RUN = 400
+INSTANCES_IN_RUN = 300
 REPLIES = 4
 """An election and a refused request may come before the transfer."""
 DOWN_SHARE = 0.6
 """A node that was down has not raised its ballot, and gets no backlog of messages, so its transfer begins sooner."""
 RECEIVER_SHARE = 0.3
-OVERTAKING_INSTANCES = (3, 12)
-"""So many are decided before the old transfer arrives."""
+DECISIONS_AFTER_TAKEOVER = 3
 _RETURNED = STEP + REPLY_AFTER_RETURN
 
 
@@ -72,6 +71,9 @@ def _lag(run: Run, instances: int, reply: int, draw: Draw) -> Iterator[Stage]:
     yield slow
     if may_crash and draw() < RECEIVER_SHARE:
         yield faults.restart(in_transfer, "author", between(draw, 0, 2 * scale.flight_ns))
-    else:  # the sender still gets the reply, and what it then sends arrives after its successor's transfer
-        is_overtaken = nth(between(draw, *OVERTAKING_INSTANCES), DECIDED)
-        yield one_way(faults.cut(in_transfer, "sender", is_overtaken, HELD), "mute")
+        return
+
+    # The sender still gets the reply. What it then sends arrives when the others are a whole snapshot further.
+    yield one_way(faults.cut(in_transfer, "sender", has_lagged, HELD, limit_ns), "mute")
+    # The learner is then the only witness of that time, so whatever the old transfer has cost it shows.
+    yield faults.cut(has_lagged, "proposer", nth(DECISIONS_AFTER_TAKEOVER, DECIDED), LOST)
