@@ -207,9 +207,11 @@ def _misplaced_override(class_: type, part: str) -> str:
     """An error message if a role's subclass defines a method of one of its parts, which nothing would call."""
     role = getattr(CORRECT, part)
     for name in _own_names(class_, role):
-        if hasattr(role, name):
+        if name in vars(role):
             continue
-        parts = (getattr(CORRECT, field) for field in PARTS_OF_ROLES.get(part, ()))
+        parts = [getattr(CORRECT, field) for field in PARTS_OF_ROLES.get(part, ())]
+        if hasattr(role, name):  # every role inherits it, but a part may have its own
+            parts = [one for one in parts if name in vars(one)]
         owners = [f"{one.__module__}.{one.__name__}" for one in parts if callable(getattr(one, name, None))]
         if owners:
             return (

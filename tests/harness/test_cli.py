@@ -39,9 +39,10 @@ SHORT = ["--duration", "300ms", "--clients", "2", "--rate", "50"]
 BUGS = """
 from paxos_impl.mutants.registry import mutant
 from paxos_impl.proposer import Proposer
+from paxos_impl.proposing.quorums import Quorums
 
 @mutant("MINE", "a minority is enough", rule="quorum", breaks="A")
-class OneIsEnough(Proposer):
+class OneIsEnough(Quorums):
     def is_quorum(self, *args, **options):
         return True
 """
@@ -763,7 +764,7 @@ def test_ids_option_accepts_short_and_full_names_of_a_users_bugs(
 
 LATER = """
 @mutant("LATER", "too early", rule="-", breaks="A")
-class Later(Proposer):
+class Later(Quorums):
     def is_chosen(self, proposal):
         return True
 """

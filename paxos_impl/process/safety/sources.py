@@ -21,15 +21,15 @@ def imported_sources(file: Path, module: str) -> list[bytes]:
         return []
     file = file.resolve()
     sources = {file: file.read_bytes()}
-    files = [file]
-    for importer in files:
+    found = [file]
+    for importer in found:
         for level, name in _imports(sources[importer]):
             roots = importer.parents[level - 1 : level] if level else _roots(file, name.partition(".")[0])
             for path in (path for root in roots for path in _files_of(root, name) if path not in sources):
                 with suppress(OSError):  # the name is not that of a file in the project
                     sources[path] = path.read_bytes()
-                    files.append(path)
-    return [sources[path] for path in files[1:]]
+                    found.append(path)
+    return [sources[path] for path in found[1:]]
 
 
 def _roots(file: Path, package: str) -> list[Path]:

@@ -32,10 +32,11 @@ BUGS = """
 import os, signal, time
 from paxos_impl.acceptor import Acceptor
 from paxos_impl.proposer import Proposer
+from paxos_impl.proposing.quorums import Quorums
 from paxos_impl.mutants.registry import mutant
 
 @mutant("MINE", "a minority is enough", rule="quorum", breaks="A")
-class OneIsEnough(Proposer):
+class OneIsEnough(Quorums):
     def is_quorum(self, *args, **options):
         return True
 

@@ -189,12 +189,13 @@ def test_bug_that_overrides_nothing_does_not_affect_the_others_in_its_file(tmp_p
 @pytest.mark.parametrize(
     "other_override", ["", "    def on_stepped_down(self): ...\n"], ids=["alone", "beside another"]
 )
-def test_method_of_a_part_on_the_role_is_refused_with_the_right_class(other_override: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("method", ["counts_vote", "is_quorum"])
+def test_method_of_a_part_on_the_role_is_refused_with_the_right_class(method, other_override, tmp_path) -> None:
     file = tmp_path / "mine.py"
     file.write_text(
         f"{HEAD}from paxos_impl.proposer import Proposer\n"
         '@mutant("X1", "any vote counts", rule="quorum", breaks="A")\n'
-        f"class AnyVote(Proposer):\n    def counts_vote(self, *vote): return True\n{other_override}"
+        f"class AnyVote(Proposer):\n    def {method}(self, *vote): return True\n{other_override}"
     )
     with pytest.raises(MutantError, match=r"Derive AnyVote from paxos_impl\.proposing\.quorums\.Quorums"):
         find(f"{file}:X1")

@@ -3,6 +3,7 @@
 This file is the list of those operations: ``tests/test_durable_writes.py`` fails if it leaves out a write.
 """
 
+import os
 import shutil
 import sys
 from contextlib import closing, contextmanager
@@ -19,12 +20,14 @@ from paxos_impl.process.admin.contents import Contents
 from paxos_impl.process.admin.restoring import restore
 from paxos_impl.process.admin.salvage import backup_directory
 from paxos_impl.process.files import PADDING_BYTES, DirectoryFiles
+from paxos_impl.process.home import HOME_VARIABLE
 from paxos_impl.process.identity import FILE_NAME, begin_incarnation, open_identity, read_identity, skip_incarnations
 from paxos_impl.process.local_directories import begin_incarnations
 from paxos_impl.process.safety.history import FILE_NAME as HISTORY_NAME
 from paxos_impl.process.safety.history import History
 from paxos_impl.process.safety.parts import make_parts
 from paxos_impl.process.safety.replay import ReadOnlyFiles
+from paxos_impl.process.tcp.credentials import SECRET_VARIABLE, Secret
 from paxos_impl.storage.log import LARGE_BYTES, Log, RoundRecord
 from paxos_impl.storage.marker import FIRST_MARKER
 from tests.paxos_impl.conftest import ELECTION_NS, HandCluster
@@ -109,6 +112,12 @@ def test_creation_of_a_directory(disk):
     for rejoin in (False, True):
         with loses_nothing(disk):
             open_identity(disk.root / f"rejoin-{rejoin}/r0", "paxos", "r0", NAMES, rejoin)
+
+
+def test_creation_of_the_secret(disk):
+    with mock.patch.dict(os.environ, {HOME_VARIABLE: str(disk.root / "home")}), loses_nothing(disk):
+        os.environ.pop(SECRET_VARIABLE, None)
+        Secret().establish()
 
 
 def test_start_of_a_server(disk):
