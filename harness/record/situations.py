@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from harness.record.scope import Scope
 from harness.text.lists import joined
+from nemesis.strategies.explored import LAGS, skips_after
 
 ADOPTED = "instances where a rival proposer had to adopt a value"
 DIFFERENT_REPORTS = "instances where the promises reported different values"
@@ -34,8 +35,6 @@ WITHOUT = "instances decided without "
 SKIPS = "skips of a learner"
 DISTURBED_SKIPS = "skips that a fault has disturbed"
 """These two are present only with ``skips_instances``."""
-LAGS = (32, 128, 512)
-"""The lengths of the lags that a search tries, in instances."""
 
 SUSPICIOUS_IN_INCARNATION = "suspicious steps within one incarnation"
 SUSPICIOUS_ACROSS_RESTART = "suspicious steps across a restart"
@@ -64,13 +63,6 @@ _OF_SNAPSHOTS = {
     SKIPS: "a learner skipped instances, as after a snapshot",
     DISTURBED_SKIPS: "a fault came while such a learner caught up",
 }
-
-
-def skips_after(lag: int) -> str:
-    """It only steers the search, and is present only if it is above 0."""
-    return f"skips after a lag of about {lag} instances"
-
-
 _NAMES = frozenset({*_OF_VOTES, *_OF_LEARNERS, *_OF_SNAPSHOTS, *map(skips_after, LAGS), REPLACED_FILES})
 
 Counts = Mapping[str, int]

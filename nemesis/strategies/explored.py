@@ -24,6 +24,13 @@ FORGOTTEN_BELOW = 0.05
 MAX_STATES = 50_000
 """Beyond this, no state counts as new, and the families keep their usual shares."""
 MAX_CHAINS = 10_000
+LAGS = (32, 128, 512)
+"""The lengths of the lags that a search tries, in instances."""
+
+
+def skips_after(lag: int) -> str:
+    """The name of a count in ``Progress.situations``, which is present only if it is above 0."""
+    return f"skips after a lag of about {lag} instances"
 
 
 def without_ending(scenario: str) -> str:

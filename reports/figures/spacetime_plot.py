@@ -154,5 +154,6 @@ class _Strip:
             self._panel.text(x, y + 0.5, row.value.letter, color="white", ha="center", va="center", zorder=4)
             return
         is_disk = row.event.lane == "disk"
-        colour = OUTAGE if row.event.is_key else DEVICE_COLOURS["disk" if is_disk else "process"]
+        device = "disk" if is_disk else "process"
+        colour = OUTAGE if row.event.is_key else DEVICE_COLOURS[device]
         self._panel.plot(x, y, marker="s" if is_disk else "o", markersize=6, color=colour, zorder=3)

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from harness.checkers.recording import InjectedFault
 from harness.consensus.checkers.printed_record import ConsensusRecord, Step
 from harness.record import situations
+from nemesis.strategies.explored import LAGS, skips_after
 
 LEAST_SKIPPED = 2
 """A crash may cost a learner one line."""
@@ -26,7 +27,7 @@ def count_skips(record: ConsensusRecord, absences: Sequence[InjectedFault]) -> d
     if not record.declared.skips_instances or not record.has_numbered_instances:
         return {}
     skips = list(_skips(record))
-    lengths = Counter(situations.skips_after(_length_of(skip.lag)) for skip in skips)
+    lengths = Counter(skips_after(_length_of(skip.lag)) for skip in skips)
     disturbed = sum(_is_disturbed(skip, absences) for skip in skips)
     return {situations.SKIPS: len(skips), situations.DISTURBED_SKIPS: disturbed, **lengths}
 
@@ -48,7 +49,7 @@ def _skips(record: ConsensusRecord) -> Iterator[Skip]:
 
 def _length_of(lag: int) -> int:
     """A planned lag grows a little while the learner returns."""
-    return next((length for length in situations.LAGS if lag < 2 * length), max(situations.LAGS))
+    return next((length for length in LAGS if lag < 2 * length), max(LAGS))
 
 
 def _is_disturbed(skip: Skip, absences: Sequence[InjectedFault]) -> bool:

@@ -11,7 +11,6 @@ from typing import NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
-from harness.record import situations
 from nemesis.draws import choice, stream
 from nemesis.faults import Fault
 from nemesis.faults.partition import HELD
@@ -19,7 +18,7 @@ from nemesis.plan import SECOND
 from nemesis.strategies.consensus.noise import Noise
 from nemesis.strategies.consensus.program import Program
 from nemesis.strategies.consensus.time_scale import TimeScale
-from nemesis.strategies.explored import Progress
+from nemesis.strategies.explored import LAGS, Progress, skips_after
 
 T = TypeVar("T")
 NoiseScenario = Callable[[Noise], Iterator[Fault]]
@@ -158,8 +157,8 @@ def lag_name(instances: int) -> str:
 
 def lags_to_try(progress: Progress) -> list[int]:
     """The shortest lag after which a learner has skipped instances. Until there is one, two that were not tried yet."""
-    skipped = [lag for lag in situations.LAGS if progress.situations.get(situations.skips_after(lag))]
-    return skipped[:1] or [lag for lag in situations.LAGS if lag_name(lag) not in progress.played][:2]
+    skipped = [lag for lag in LAGS if progress.situations.get(skips_after(lag))]
+    return skipped[:1] or [lag for lag in LAGS if lag_name(lag) not in progress.played][:2]
 
 
 def _noisy_runs(program: Program) -> int:
@@ -220,7 +219,7 @@ def load_of(circumstances: Circumstances, scale: TimeScale, seed: int, runs: int
         return Load(rate, 0, scale.duration_ns + IDLE_ABSENCE_NS)
     if circumstances.theme == Theme.LAGS:  # no faster than a program that decides one value at a time
         rate = min(rate, round(SECOND / (scale.pace.latency_ns + scale.flight_ns), 4))
-        return Load(rate, 0, scale.duration_ns + int(2 * max(situations.LAGS) / rate * SECOND))
+        return Load(rate, 0, scale.duration_ns + int(2 * max(LAGS) / rate * SECOND))
     if not circumstances.is_dense:
         is_long = runs > 0 and circumstances.noise is None
         return Load(rate, 0, LONG_RUN_FACTOR * scale.duration_ns if is_long else duration_ns)

@@ -3,7 +3,8 @@
 import pytest
 
 from harness.consensus.checkers.situations import counts
-from harness.record.situations import DISTURBED_SKIPS, SKIPS, never_happened, situation_lines, skips_after
+from harness.record.situations import DISTURBED_SKIPS, SKIPS, never_happened, situation_lines
+from nemesis.strategies.explored import skips_after
 from tests.harness.consensus.checkers.test_checks import NODES, Record
 
 

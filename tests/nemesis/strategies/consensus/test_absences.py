@@ -5,7 +5,6 @@ import random
 import pytest
 from msgspec.structs import replace
 
-from harness.record.situations import LAGS, skips_after
 from nemesis.plan import MILLISECOND, SECOND, Pace
 from nemesis.strategies.consensus.circumstances import (
     THEME_PERIOD,
@@ -20,7 +19,7 @@ from nemesis.strategies.consensus.program import Printed, Program
 from nemesis.strategies.consensus.run import Run
 from nemesis.strategies.consensus.search import search_faults
 from nemesis.strategies.consensus.time_scale import TimeScale
-from nemesis.strategies.explored import Progress
+from nemesis.strategies.explored import LAGS, Progress, skips_after
 from tests.nemesis.strategies.consensus.test_noise import THREE_REPLICAS, check_within, generated_model
 
 SCALE = TimeScale(Pace(latency_ns=MILLISECOND, takeover_ns=SECOND))
