@@ -30,9 +30,12 @@ class _Detail(NamedTuple):
     """A map or a list of plain values is shown whole up to this size."""
     characters: int
     depth: int
+    has_nulls: bool = False
+    """Whether a map shows its null fields although it has others."""
 
 
 _DETAILS = (
+    _Detail(items=8, fields=24, characters=100, depth=MAX_DEPTH, has_nulls=True),
     _Detail(items=8, fields=24, characters=100, depth=MAX_DEPTH),
     _Detail(items=1, fields=16, characters=60, depth=5),
     _Detail(items=1, fields=16, characters=30, depth=3),
@@ -101,7 +104,10 @@ class _Renderer:
         return f"<{type(value).__name__}>"
 
     def _map(self, fields: dict[Any, Any], depth: int) -> str:
-        present = [(name, value) for name, value in fields.items() if value is not None][:MAX_SEARCHED_ITEMS]
+        present = [(name, value) for name, value in fields.items() if value is not None]
+        if not present or (self._detail.has_nulls and len(fields) <= self._detail.fields):
+            present = list(fields.items())
+        del present[MAX_SEARCHED_ITEMS:]
         texts = [f"{self._value(name, MAX_DEPTH)}:{self._field(name, value, depth)}" for name, value in present]
         if len(texts) > self._detail.fields:
             texts = self._some(texts, len(fields))

@@ -371,3 +371,15 @@ def test_body_that_looks_like_a_reply_stays_a_body():
 @pytest.mark.parametrize(("method", "status"), [("GET", 101), ("CONNECT", 200)])
 def test_switch_to_another_protocol_hides_the_headers(method, status):
     assert received([method], [reply(status, "Content-Length: 0") + b"ab", b"cd"]) == ([str(status)], b"abcd")
+
+
+@pytest.mark.parametrize(
+    ("sent", "limit", "text"),
+    [
+        (b'{"ok":null}', 200, "{ok:null}"),
+        (b'{"id":3,"result":null}', 200, "{id:3, result:null}"),
+        (b'{"id":3,"result":null}', 10, "{id:3}"),
+    ],
+)
+def test_null_field_is_left_out_only_to_save_room(sent, limit, text):
+    assert shown(sent, limit) == text
