@@ -1,6 +1,7 @@
 """Reads from a system's source whether its client could turn an error into a result. This only words a hint."""
 
 import ast
+from collections.abc import Iterator
 
 from harness.systems.loading.find import folder_of
 from harness.systems.loading.hooks import has_hook
@@ -16,7 +17,22 @@ def may_swallow_errors(system: System, text: str | None) -> bool:
         trees = [ast.parse(source) for source in (text, *imported_files(text, folder_of(system)).values())]
     except (SyntaxError, ValueError):
         return True
-    return any(_swallows(node) for tree in trees for node in ast.walk(tree))
+    nodes = [node for tree in trees for node in ast.walk(tree)]
+    retries = {handler for node in nodes for handler in _retrying_handlers(node)}
+    return any(_swallows(node) for node in nodes if node not in retries)
+
+
+def _retrying_handlers(node: ast.AST) -> Iterator[ast.ExceptHandler]:
+    """If the node is a function that raises once its loop has run out of attempts: the handlers that try again."""
+    match node:
+        case ast.FunctionDef(body=[*_, ast.For() | ast.While() as loop, ast.Raise()]):
+            if not any(isinstance(statement, ast.Return | ast.Break) for statement in loop.body):
+                attempts = (statement for statement in loop.body if isinstance(statement, ast.Try))
+                yield from (one for attempt in attempts for one in attempt.handlers if not _leaves_loop(one))
+
+
+def _leaves_loop(handler: ast.ExceptHandler) -> bool:
+    return any(isinstance(inner, ast.Return | ast.Break) for inner in ast.walk(handler))
 
 
 def _swallows(node: ast.AST) -> bool:
