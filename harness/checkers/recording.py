@@ -22,6 +22,7 @@ from harness.text.times import instant
 from harness.workloads.specified import calls
 from nemesis.faults.custom import CUSTOM
 from nemesis.faults.evidence import took_effect
+from nemesis.tolerance.fault_model import UDP
 from nemesis.triggers.single_call import CALL
 from nemesis.wording.injected_faults import processes_of, silences_connections, special_wording, what_happened
 
@@ -228,6 +229,8 @@ class Recording:
             evidence = joint_evidence([begin, *later])
             if begin.edge != "begin" or (later and not took_effect(begin.kind, begin.targets, evidence)):
                 continue
+            if begin.kind == "duplicate" and self._discards_duplicates:
+                continue
             end_ns = later[-1].time_ns if later else self._case.ended_ns
             fault = InjectedFault(
                 kind=begin.kind,
@@ -245,6 +248,14 @@ class Recording:
             )
             faults.append(fault)
         return faults
+
+    @cached_property
+    def _discards_duplicates(self) -> bool:
+        """Whether the faulty links are known to have carried no datagram. No other copy of a packet reaches a program."""
+        networks = [row.evidence for _, row in self._notes("network") if "transports" in row.evidence]
+        if not networks or self._case.plan.client_links_faulty:  # the clients' transports are not recorded
+            return False
+        return UDP not in (*networks[-1]["transports"], *networks[-1].get("loopback_transports", ()))
 
     def _action_name(self, row: FaultEvent) -> str:
         planned = self._case.plan.faults

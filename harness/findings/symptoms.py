@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from harness.findings.crash_output import QUOTED_CHARACTERS, CrashOutput
 from harness.record.log_lines import Logs
-from harness.record.results import Violation, times_ns
+from harness.record.results import STATES_DIFFER, Violation, blames_calls, times_ns
 from harness.record.safety import is_safety_rule
 from harness.stored.symptoms import (
     comparable_spellings,
@@ -99,7 +99,8 @@ def failures_in(violations: Sequence[Violation], directory: Path, started_ns: in
         relevant = [one for one in relevant if not _goes_with_disagreement(one, disputed)]
     if any(one.rule == "progress/stalled" for one in violations):  # a learner cannot catch up without progress
         relevant = [one for one in relevant if not one.rule.startswith("catch-up/")]
-    distinct = _without_consequences([_failure(one, logs, started_ns) for one in relevant])
+    found = [_failure(one, logs, started_ns) for one in relevant]
+    distinct = _without_consequences(found, has_blame=any(map(blames_calls, relevant)))
     return tuple(sorted(distinct, key=lambda one: (not is_safety_rule(one.symptom.rule), one.symptom.kind == OUTAGE)))
 
 
@@ -125,13 +126,18 @@ def _failure(violation: Violation, logs: Logs | None, started_ns: int) -> Failur
     return Failure(_symptom(violation, logs), violation.sentence, time_ns=max(known_ns), since_ns=min(known_ns))
 
 
-def _without_consequences(found: Sequence[Failure]) -> list[Failure]:
+def _without_consequences(found: Sequence[Failure], *, has_blame: bool) -> list[Failure]:
     """Drop each failure that follows from an earlier one.
 
-    If it is wrong data, note it among that one's consequences.
+    If it is wrong data, note it among that one's consequences. ``has_blame``: whether a wrong result blames certain
+    calls. Digests that differ then count as its consequence, because they cannot say what differs.
     """
+
+    def rank(failure: Failure) -> tuple[bool, int]:
+        return has_blame and failure.symptom.rule == STATES_DIFFER, _rank_ns(failure, found)
+
     distinct: list[Failure] = []
-    for failure in sorted(found, key=lambda one: _rank_ns(one, found)):
+    for failure in sorted(found, key=rank):
         symptom = failure.symptom
         origins = [place for place, earlier in enumerate(distinct) if _follows_from(earlier.symptom, symptom)]
         if not origins:

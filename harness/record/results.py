@@ -4,7 +4,7 @@ Verdicts are ranked: FAIL outranks ERROR, then INCONCLUSIVE, then PASS. The *rec
 clock of the recorded rows. The *run's clock* is the same minus ``started_ns``.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from enum import StrEnum
 from itertools import chain
 from pathlib import Path
@@ -38,6 +38,10 @@ EXIT_USAGE = 2
 EXIT_INTERRUPTED = 130
 CHECK_PREFIX = "check/"
 """Marks an entry of ``not_tried`` that names a check of a ``Consensus``, and not a fault."""
+STATES_DIFFER = "agreement/states-differ"
+DIAGNOSIS = "diagnosis"
+"""In the details of a specification's violation: the ``kind`` of mistake that would explain its first operation, the
+positions of the ``blamed`` ones among its operations, and in a run the index of the ``fault`` between the two."""
 
 
 def worst(verdicts: list[Verdict]) -> Verdict:
@@ -121,6 +125,17 @@ def is_disagreement(violation: Violation) -> bool:
     return violation.rule == "agreement/two-values" and bool(violation.anomaly)
 
 
+def blames_calls(violation: Violation) -> bool:
+    """Whether it is a wrong result that a mistake with certain calls would explain."""
+    return bool(violation.details.get(DIAGNOSIS, {}).get("blamed"))
+
+
+def digests_last(violations: Sequence[Violation]) -> list[Violation]:
+    """Digests cannot say what differs, so they follow a wrong result that blames calls, even a later one."""
+    has_blame = any(map(blames_calls, violations))
+    return sorted(violations, key=lambda one: has_blame and one.rule == STATES_DIFFER)
+
+
 def leading_violation(checks: Iterable[CheckResult]) -> Violation | None:
     """The violation that a summary starts with.
 
@@ -130,7 +145,7 @@ def leading_violation(checks: Iterable[CheckResult]) -> Violation | None:
     failed = [check.violations for check in checks if check.violations]
     if disagreement := next(filter(is_disagreement, chain(*failed)), None):
         return disagreement
-    firsts = [safety_first(violations)[0] for violations in failed]
+    firsts = digests_last([safety_first(violations)[0] for violations in failed])
     firsts = [violation for violation in firsts if is_safety_rule(violation.rule)] or firsts
     leading = min(firsts, key=lambda violation: not violation.anomaly, default=None)
     if leading is None:

@@ -132,9 +132,16 @@ def between(faults: Sequence[InjectedFault], mistake: str, blamed: Op, wrong: Op
     if mistake == Kind.REUSED_ID:
         return next(iter(restarts), None)
     if mistake == Kind.STALE:
-        return next((fault for fault in reversed(harmful) if fault.end_ns >= blamed.start_ns), None)
+        cutting_off = [fault for fault in harmful if fault.kind in ISOLATING and overlaps(fault, wrong)]
+        cutting_off.sort(key=lambda fault: wrong.node in fault.nodes)
+        since_blamed = [fault for fault in harmful if fault.end_ns >= blamed.start_ns]
+        return next(reversed(cutting_off or since_blamed), None)
     likeliest = [fault for fault in later if fault.kind in LOSES_DATA] if mistake == Kind.LOST else during
-    return next(iter(likeliest or restarts or lasting), None)
+    return next(iter(likeliest or restarts or later or lasting), None)
+
+
+def overlaps(fault: InjectedFault, op: Op) -> bool:
+    return fault.start_ns <= op.time_ns and fault.end_ns >= op.start_ns
 
 
 def _just_ended(ended: Sequence[InjectedFault], planned: Sequence[Fault], since_ns: int) -> str:

@@ -23,11 +23,11 @@ from harness.checkers.anomalies.missed_writes import Access, KeyHistory, Miss, a
 from harness.checkers.blackbox.facts import final_reads_end_ns, final_rounds_ns, verifications
 from harness.checkers.case import Case
 from harness.checkers.linearizability.history import show_value
-from harness.checkers.linearizability.result import DIAGNOSIS
 from harness.checkers.linearizability.specified.diagnosis.mistake import Kind
 from harness.checkers.recording import InjectedFault, Op, Recording, event_of, shortened
-from harness.record.results import RERUNS, CheckResult, Reruns, Verdict, Violation
+from harness.record.results import DIAGNOSIS, RERUNS, CheckResult, Reruns, Verdict, Violation
 from harness.text.times import instant
+from harness.workloads.specified.calls import operation_name
 from nemesis.recovery.verification import PASSED
 
 LOST = "Lost write"
@@ -123,6 +123,17 @@ def explain_all(case: Case, checks: Sequence[CheckResult]) -> list[CheckResult]:
     return results
 
 
+def _when(fault: InjectedFault, mistake: str, blamed: Op, wrong: Op) -> str:
+    """Names the call that the fault has met, since the sentence before it has several."""
+    if mistake == Kind.STALE and causes.overlaps(fault, wrong):
+        met = wrong
+    elif mistake != Kind.REUSED_ID and fault.start_ns < blamed.time_ns:
+        met = blamed
+    else:
+        return "In between"
+    return f"During the {operation_name(met.f)} that began at {instant(met.start_ns)}"
+
+
 class Explainer:
     def __init__(self, case: Case) -> None:
         self._case = case
@@ -164,8 +175,7 @@ class Explainer:
             fault = causes.between(self._run.faults, diagnosis["kind"], blamed[-1], ops[0]) if blamed else None
         if fault is None:
             return self._reworded(violation, Explanation(violation.anomaly, text, ops))
-        is_during = fault.start_ns < blamed[-1].time_ns and diagnosis["kind"] != Kind.REUSED_ID
-        text += f". {'During that call' if is_during else 'In between'}, {causes.with_times(fault)}"
+        text += f". {_when(fault, diagnosis['kind'], blamed[-1], ops[0])}, {causes.with_times(fault)}"
         violation = replace(violation, details=violation.details | {DIAGNOSIS: diagnosis | {"fault": fault.index}})
         return self._reworded(violation, Explanation(violation.anomaly, text, ops), cited=[fault.index])
 

@@ -12,9 +12,6 @@ SPECIFICATION = "specification"
 """The engine that checks a user's specification, and explains its own results."""
 EXPECTED = "expected"
 """In the details of a violation: what the specification expected of its first operation, in words."""
-DIAGNOSIS = "diagnosis"
-"""In the details of its violations: the ``kind`` of mistake that would explain the first of the violation's operations,
-the positions of the ``blamed`` ones among them, and in a run the index of the ``fault`` between the two."""
 
 
 class Result(msgspec.Struct):

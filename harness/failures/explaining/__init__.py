@@ -25,6 +25,7 @@ These find the roots, on which the violation depends directly:
     leftovers.py     a temporary file that a later incarnation has reused
     replacements.py  a file that was replaced with an outdated or an unsynced copy
     restarts.py      the restarts of a node whose digest differs; digests.py says which node, and since when
+    deviations.py    the instances that such a node has skipped, and the lines that only it has printed
     holdups.py       a node that was held up while the others moved on
     blamed_calls.py  the calls that a specification's diagnosis blames; exchanges.py finds their messages
     trail.py         where a value went, and what destroyed its copies

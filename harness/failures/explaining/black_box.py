@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from harness.backends.registry import recorded_backend
 from harness.checkers.anomalies.causes import without_faults
 from harness.checkers.anomalies.naming import MAY_BE_LOST
+from harness.checkers.linearizability.specified.diagnosis.swallowed import without_doubt_about_result
 from harness.checkers.recording import shortened
 from harness.errors import UserError
 from harness.failures.explaining.aimed_calls import describe_aimed_calls
@@ -22,6 +23,7 @@ from harness.failures.explaining.blamed_calls import follow_blamed_calls
 from harness.failures.explaining.clues import Clue, Clues
 from harness.failures.explaining.counters import add_forgotten_counter
 from harness.failures.explaining.crashes import add_crash
+from harness.failures.explaining.deviations import add_deviations
 from harness.failures.explaining.differences import describe_differences
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.explain import MAX_LINES, Progress
@@ -33,7 +35,7 @@ from harness.failures.explaining.links import examine_links
 from harness.failures.explaining.proof import add_proof, add_states, add_triggers
 from harness.failures.explaining.replacements import add_outdated_replacement, add_unsynced_replacement
 from harness.failures.explaining.replayer import Replayer, is_exact
-from harness.failures.explaining.replies import reply_clues, who_answered, with_replies
+from harness.failures.explaining.replies import has_sent_result, reply_clues, who_answered, with_replies
 from harness.failures.explaining.restarts import add_restarts
 from harness.failures.explaining.role_names import with_role_names
 from harness.failures.explaining.scene import Scene
@@ -42,7 +44,7 @@ from harness.failures.explaining.side_by_side import Drawn, SideBySide
 from harness.failures.explaining.sources import find_sources
 from harness.failures.explaining.stacks import Taken, take_stacks, without_shared_stacks
 from harness.failures.explaining.stuck import examine_outage
-from harness.failures.explaining.subject import STATES_DIFFER, Subject, subject_of, with_blamed_value
+from harness.failures.explaining.subject import Subject, subject_of, with_blamed_calls
 from harness.failures.explaining.trail import follow_values
 from harness.failures.explaining.trials import passes_without, tested
 from harness.failures.explaining.undone_changes import add_undone_change
@@ -57,6 +59,7 @@ from harness.plugins.registry import plugin_for
 from harness.record.explanation import Explanation
 from harness.record.observations import DISK_AT_START, read_observations
 from harness.record.replacing import add_to_record
+from harness.record.results import STATES_DIFFER
 from harness.record.store import read_environment
 from harness.systems.loading.from_plan import named_system, system_of
 from harness.systems.loading.hooks import node_roles, trusted_names
@@ -96,7 +99,7 @@ def _explain(plan: Plan, run: Path, symptom: Symptom | None, scratch: Path, prog
     recorded = subject_of(run, symptom) or subject_of(run)
     if recorded is None:
         raise UserError(f"{run} broke no rule, so there is nothing to explain")
-    recorded = with_blamed_value(recorded)
+    recorded = with_blamed_calls(recorded)
     with TemporaryDirectory(scratch, ".explain-") as directory:
         replayer = Replayer(plan, deterministic_backend(plan), directory, progress)
         try:
@@ -260,6 +263,7 @@ def _roots(scene: Scene, notes: list[str]) -> Clues:
         roots.summary += describe_differences(subject.differences)
         examine_links(scene, subject.until_ns, roots)
     if subject.has_only_digests:
+        add_deviations(scene, roots)
         add_restarts(scene, roots)
     add_undone_change(scene, roots)
     is_lost = not roots.has_mechanism and follow_values(scene, roots)
@@ -317,6 +321,8 @@ def _assemble(subject: Subject, roots: Clues, selection: Selection, replayer: Re
     headline = without_faults(subject.violation.sentence)
     if roots.knows_copies:
         headline = headline.replace(MAY_BE_LOST, "")
+    if has_sent_result(subject):
+        headline = without_doubt_about_result(headline)
     if answerer := who_answered(subject):
         headline = f"{headline.rstrip('.')}. {answerer}"
     if subject.is_crash and subject.symptom.message and subject.symptom.place:

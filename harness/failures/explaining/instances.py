@@ -19,7 +19,7 @@ from harness.text.times import instant
 MAX_NAMED = 4
 
 
-class _Entry(NamedTuple):
+class Entry(NamedTuple):
     line: LogLine
     instance: str
     value: str
@@ -29,10 +29,10 @@ class Instances:
     def __init__(self, subject: Subject, value: str, holds_value: re.Pattern[str]) -> None:
         self._subject = subject
         self._value = value
-        self._decided = list(_steps(subject, "learned")) or list(_agreed(subject))
+        self._decided = decided(subject)
         own = (one for one in self._decided if holds_value.search(one.value))
         self._own = [one for one in own if one.line.time_ns <= subject.until_ns]
-        self._firsts: dict[str, _Entry] = {}
+        self._firsts: dict[str, Entry] = {}
         for entry in self._own:
             self._firsts.setdefault(entry.instance, entry)
         self._voted = {one.instance for one in _steps(subject, "accepted") if holds_value.search(one.value)}
@@ -40,14 +40,21 @@ class Instances:
     def period_ns(self) -> tuple[int, int] | None:
         """If the value was in several instances: from the first until the answering node has printed the last.
 
-        A node may print that again after a restart, and only then apply it twice.
+        A node may print that again after a restart, and only then apply it twice. What it prints after its answer
+        cannot have caused that.
         """
         if len(self._firsts) < 2:
             return None
         first, *_, last = self._firsts.values()
-        node = self._subject.answer.node if self._subject.answer else None
-        at_node = (one for one in reversed(self._own) if (one.instance, one.line.node) == (last.instance, node))
+        answer = self._subject.answer
+        before_answer = [one for one in self._own if answer and one.line.time_ns <= answer.time_ns]
+        node = answer.node if answer else None
+        at_node = (one for one in reversed(before_answer) if (one.instance, one.line.node) == (last.instance, node))
         return first.line.time_ns, next(at_node, last).line.time_ns
+
+    def first_lines(self) -> list[LogLine]:
+        """One for each instance that ``sentence`` names."""
+        return [one.line for one in self._firsts.values()][:MAX_NAMED]
 
     def sentence(self, node: str | None) -> str:
         """``node``: the one that gave the wrong answer. Empty if no line places the value."""
@@ -69,13 +76,18 @@ class Instances:
         return ""
 
 
+def decided(subject: Subject) -> list[Entry]:
+    """The lines in which a node has printed the value of an instance."""
+    return list(_steps(subject, "learned")) or list(_agreed(subject))
+
+
 def _declared(subject: Subject, attribute: str) -> object:
     with suppress(UserError):  # the record alone can still be explained
         return getattr(system_of(subject.plan), attribute, None)
     return None
 
 
-def _steps(subject: Subject, attribute: str) -> Iterator[_Entry]:
+def _steps(subject: Subject, attribute: str) -> Iterator[Entry]:
     pattern = _declared(subject, attribute)
     if not pattern or not isinstance(pattern, str):
         return
@@ -83,16 +95,16 @@ def _steps(subject: Subject, attribute: str) -> Iterator[_Entry]:
     for line, match in subject.run.grep(pattern):
         _, instance, _, value = reader.fields(match)
         if instance:
-            yield _Entry(line, instance, value)
+            yield Entry(line, instance, value)
 
 
-def _agreed(subject: Subject) -> Iterator[_Entry]:
+def _agreed(subject: Subject) -> Iterator[Entry]:
     """The matches of the first ``agreement`` pattern that captures a key and a value that a client has written."""
     for pattern in map(re.compile, subject.agreement):
         keys = groups(pattern, "key")
         values = groups(pattern, "value")
         found = subject.run.grep(pattern) if keys and values else []
-        entries = [_Entry(line, captured_numbers(match, keys), captured(match, values)) for line, match in found]
+        entries = [Entry(line, captured_numbers(match, keys), captured(match, values)) for line, match in found]
         if any(not subject.writes.keys().isdisjoint(re.findall(r"[\w-]+", one.value)) for one in entries):
             yield from entries
             return

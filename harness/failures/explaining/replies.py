@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from harness.checkers.recording import Op
 from harness.failures.explaining.clues import CERTAIN, Clue
+from harness.failures.explaining.decoding.framing import decode
 from harness.failures.explaining.evidence import CLIENTS
 from harness.failures.explaining.exchanges import has_word, words_of
 from harness.failures.explaining.scene import Scene
@@ -83,6 +84,22 @@ def who_answered(subject: Subject) -> str:
         return f"{op.node} answered that {name}, although the client was made for {reply.asked}."
     is_named_in_headline = subject.answer is not None and not is_call(op.f)
     return "" if is_named_in_headline else f"{op.node} answered that {name}."
+
+
+def has_sent_result(subject: Subject) -> bool:
+    """Whether the node's reply holds the wrong result, so that the client has not made it up."""
+    op = subject.answer
+    reply = subject.replies.get((op.process, op.seq)) if op else None
+    if op is None or reply is None:
+        return False
+    return any(_holds(value, op.result) for value in decode(reply.message.content) or ())
+
+
+def _holds(value: Any, result: Any) -> bool:
+    """Whether the value is the result, or has it in a field."""
+    if type(value) is type(result) and value == result:
+        return True
+    return isinstance(value, dict) and any(_holds(field, result) for field in value.values())
 
 
 def reply_clues(scene: Scene) -> list[Clue]:

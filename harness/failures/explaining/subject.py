@@ -9,7 +9,6 @@ from typing import Any, NamedTuple
 
 from harness.checkers.blackbox.facts import declared
 from harness.checkers.case import Case
-from harness.checkers.linearizability.result import DIAGNOSIS
 from harness.checkers.linearizability.specified.diagnosis.mistake import Kind
 from harness.checkers.recording import Op, Recording
 from harness.failures.explaining.differences import Difference, differences_in
@@ -17,7 +16,15 @@ from harness.failures.explaining.digests import Digests, digests_until
 from harness.findings.symptoms import CRASH, OUTAGE, failures_in, is_similar
 from harness.plugins.registry import plugin_for
 from harness.record.observations import Message, Moment, Watch
-from harness.record.results import Results, Violation, leading_violation, read_results
+from harness.record.results import (
+    DIAGNOSIS,
+    STATES_DIFFER,
+    Results,
+    Violation,
+    blames_calls,
+    leading_violation,
+    read_results,
+)
 from harness.record.rows import RecordedRun
 from harness.stored.plans import load_plan
 from harness.workloads.specified.calls import is_call
@@ -28,7 +35,6 @@ MAX_VALUES = 2
 BEFORE_VERDICT_NS = 60 * MILLISECOND
 """Stuck nodes are examined this long before the harness gives up on them."""
 LEAD_NS = SECOND // 2
-STATES_DIFFER = "agreement/states-differ"
 _LOSES_NOTHING = (Kind.TWICE, Kind.RACE, Kind.REUSED_ID)
 """After these mistakes, no disk has lost a value that could be followed."""
 _WORD = re.compile(r"[A-Za-z]+\d+")
@@ -290,16 +296,14 @@ def subject_of(directory: Path, symptom: Symptom | None = None) -> Subject | Non
     return None
 
 
-def with_blamed_value(subject: Subject) -> Subject:
-    """For digests that differ: the run's wrong result, if that blames a value. A digest cannot say what differs."""
+def with_blamed_calls(subject: Subject) -> Subject:
+    """For digests that differ: the run's wrong result, if that blames calls. A digest cannot say what differs."""
     if subject.violation.rule != STATES_DIFFER:
         return subject
     for violation in subject.results.violations:
-        if DIAGNOSIS in violation.details:
+        if blames_calls(violation):
             symptom = failures_in([violation], subject.run.directory, subject.zero_ns)[0].symptom
-            diagnosed = replace(subject, violation=violation, symptom=symptom)
-            if diagnosed.blamed_values and diagnosed.until_ns <= subject.until_ns:
-                return diagnosed
+            return replace(subject, violation=violation, symptom=symptom)
     return subject
 
 

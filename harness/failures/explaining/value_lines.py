@@ -36,8 +36,8 @@ def value_lines(scene: Scene, roots: Clues) -> list[Clue]:
     holds_value = re.compile(rf"\b{re.escape(value)}\b")
     lines = [line for line, _ in subject.run.grep(holds_value.pattern) if line.time_ns <= subject.until_ns]
     node = subject.answer.node if subject.answer else None
-    clues = _line_clues(scene, lines, node)
     instances = Instances(subject, value, holds_value)
+    clues = [*(scene.clue(DIRECT, line) for line in instances.first_lines()), *_line_clues(scene, lines, node)]
     sentences = [instances.sentence(node)]
     if node and lines and subject.mistake:
         first_ns, last_ns = instances.period_ns() or (lines[0].time_ns, subject.until_ns)
@@ -103,11 +103,11 @@ class _Between:
                     yield from (scene.clue(DIRECT, line) for line in self._nearby_lines(rename)[:1])
 
     def _nearby_lines(self, rename: FileCall) -> list[LogLine]:
-        """The nearest first, without those about a single request."""
+        """The nearest first, without those about a single request. Routine lines come last."""
         logs = self._scene.logs
         nearby = logs.between(self._node, rename.time_ns - NEARBY_NS, rename.time_ns + NEARBY_NS)
         lines = [line for line in nearby if not logs.quotes_load(line)]
-        return sorted(lines, key=lambda line: abs(line.time_ns - rename.time_ns))
+        return sorted(lines, key=lambda line: (not logs.is_change(line), abs(line.time_ns - rename.time_ns)))
 
     def sentence(self, *, is_repeated: bool) -> str:
         node = self._node

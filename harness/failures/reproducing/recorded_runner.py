@@ -22,7 +22,7 @@ from harness.failures.reproducing.runner import HANG_S, Attempt, Begun, Tactics,
 from harness.failures.reproducing.shrinking.anchors import Trail
 from harness.failures.reproducing.shrinking.tactics import BlackBoxTactics
 from harness.findings.symptoms import Failure, failures_in
-from harness.record.results import Results, Verdict, Violation, is_disagreement, times_ns
+from harness.record.results import Results, Verdict, Violation, digests_last, is_disagreement, times_ns
 from harness.record.rows import FaultEvent, RecordedRun
 from harness.record.safety import safety_first
 from harness.runs.checking import move_run
@@ -120,7 +120,7 @@ class RecordedRunner:
         time. ``cause_ns`` is instead the end of the proof's first operation, such as the write that was lost.
         """
         found = results.violations if self._wanted is None else self._wanted(results, directory)
-        found = sorted(safety_first(found), key=lambda one: not is_disagreement(one))
+        found = sorted(safety_first(digests_last(found)), key=lambda one: not is_disagreement(one))
         detectable_ns: dict[str, int] = {}
         for one in found:
             time_ns = max([one.time_ns, *_ends_ns(one, results.started_ns)])

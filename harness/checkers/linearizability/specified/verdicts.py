@@ -6,7 +6,7 @@ from itertools import islice
 from typing import Any
 
 from harness.checkers.linearizability.explain import MAX_OPERATIONS
-from harness.checkers.linearizability.result import DIAGNOSIS, EXPECTED, SPECIFICATION, Result
+from harness.checkers.linearizability.result import EXPECTED, SPECIFICATION, Result
 from harness.checkers.linearizability.specified.diagnosis.choosing import diagnose
 from harness.checkers.linearizability.specified.diagnosis.mistake import Kind, Mistake
 from harness.checkers.linearizability.specified.diagnosis.timeline import Violation
@@ -16,6 +16,7 @@ from harness.checkers.linearizability.specified.invocations import Invocation
 from harness.checkers.linearizability.specified.listings import unique_arguments
 from harness.checkers.linearizability.specified.repairs import DeadEnd
 from harness.checkers.linearizability.specified.runner import UNSEEN_INTEGER, Choices, Runner
+from harness.record.results import DIAGNOSIS
 from harness.workloads.specified.calls import MAX_CHARACTERS, show_value
 from harness.workloads.specified.values import atoms, error_of
 

@@ -2,13 +2,15 @@
 
 import json
 import shutil
+from types import SimpleNamespace
 
 import pytest
 
 import harness
 from harness.checkers.linearizability.specified.discrepancy import discrepancy
 from harness.checkers.recording import Op
-from harness.failures.explaining.replies import reply_to
+from harness.failures.explaining.replies import has_sent_result, reply_to
+from harness.failures.explaining.subject import Reply
 from tests.harness.failures.explaining import redirecting
 from tests.harness.failures.explaining.recording import record
 from tests.harness.failures.explaining.test_dependence import MS, message, scene_of
@@ -55,6 +57,13 @@ def test_reply_is_known_only_if_no_other_node_can_have_sent_it(other_key, node):
     other = Op("get()", other_key, {"key": other_key}, [], "ok", "n3", 104 * MS, 110 * MS, None, 2, 1)
     reply = reply_to(scene_of(messages, history=[get, other], given_up_ns=lambda op: op.end_ns), get)
     assert (reply and reply.node) == node
+
+
+@pytest.mark.parametrize(("fields", "is_sent"), [({"ok": []}, True), ({"error": "no leader", "code": 0}, False)])
+def test_client_is_cleared_only_by_a_reply_that_holds_the_result(fields, is_sent):
+    get = Op("get()", "k1", {"key": "k1"}, [], "ok", "n1", 100 * MS, 110 * MS, None, 1, 1)
+    replies = {(1, 1): Reply(message(109, "n1", "clients", **fields), "n1")}
+    assert has_sent_result(SimpleNamespace(answer=get, replies=replies)) == is_sent
 
 
 def explained(folder, flaw):

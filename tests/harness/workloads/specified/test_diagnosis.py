@@ -51,6 +51,13 @@ def test_change_that_is_seen_again_was_not_lost():
     assert diagnosed(*calls, faults=[(20, "power")]).anomaly == "Stale `guests`"
 
 
+@pytest.mark.parametrize("concurrent", [guests(28, "ann"), cancel(28, "bob", result=False)])
+@pytest.mark.parametrize(("later", "title"), [(["ann"], "Stale `guests`"), ([], "Lost `book`")])
+def test_later_call_decides_whether_a_change_was_lost_whatever_a_concurrent_one_saw(concurrent, later, title):
+    calls = book(0, "ann"), concurrent, guests(30), guests(40, *later)
+    assert diagnosed(*calls, faults=[(29, "power")]).anomaly == title
+
+
 @pytest.mark.parametrize(
     ("fault", "title"),
     [((7, "kill"), "`book` applied twice"), ((20, "power"), "Lost `cancel`"), ((7, "surge"), "Stale `guests`")],

@@ -17,8 +17,8 @@ from harness.checkers.linearizability.specified.diagnosis.mistake import (
     Mistake,
 )
 from harness.checkers.linearizability.specified.diagnosis.shared_ids import shared_id
-from harness.checkers.linearizability.specified.diagnosis.swallowed import swallowed_error
-from harness.checkers.linearizability.specified.diagnosis.timeline import Fault, Timeline, Violation
+from harness.checkers.linearizability.specified.diagnosis.swallowed import doubt_about, swallowed_error
+from harness.checkers.linearizability.specified.diagnosis.timeline import Fault, Timeline, Violation, unanswered_copy
 from harness.checkers.linearizability.specified.invocations import Invocation
 
 WORK_TO_REPLAY = 20_000
@@ -70,11 +70,7 @@ def diagnose(violation: Violation) -> Mistake:
         if not (mistake.is_evident or (best is not None and best.is_convincing and mistake.kind is not Kind.LOST)):
             return shared
     if violation.may_swallow_errors and (call := swallowed_error(timeline, mistake)):
-        remark = (
-            f"The results also fit if {call} got no answer, and a fault or a timeout has hit that call. "
-            "Does the client catch errors and return a value? Let them through."
-        )
-        return replace(mistake, remark=remark)
+        return replace(mistake, remark=doubt_about(call, timeline.wrong))
     return mistake
 
 
@@ -240,7 +236,7 @@ def _stale(timeline: Timeline, best: _Candidate | None) -> Mistake | None:
         return None
     missed = timeline.changes[first:]
     save = timeline.runner.save
-    seen_by = timeline.first_misfit(save(timeline.state_at(missed[0].position)), timeline.unplaced, WORK_PER_DEAD_END)
+    seen_by = _first_to_contradict(timeline, save(timeline.state_at(missed[0].position)))
     until = wrong.ret + 1 if seen_by is None or seen_by is wrong else seen_by.ret
     others = [one for one in timeline.unplaced if timeline.may_change(one) or one.ret >= until]
     misfit = timeline.first_misfit(save(timeline.state_at(len(timeline.past))), others, WORK_PER_DEAD_END)
@@ -251,6 +247,20 @@ def _stale(timeline: Timeline, best: _Candidate | None) -> Mistake | None:
         return None
     may_be_lost = any(fault.kind in RESTARTS for fault in _faults_between(timeline, blamed[-1].call, wrong.ret))
     return Mistake(Kind.LOST if may_be_lost else Kind.STALE, blamed, wrong)
+
+
+def _first_to_contradict(timeline: Timeline, saved: bytes) -> Invocation | None:
+    """The first call that does not fit if the state stays as old as the wrong query has seen it.
+
+    A concurrent call may have seen the newer state before that was lost. Then a later call must decide.
+    """
+    wrong = timeline.wrong
+    misfit = timeline.first_misfit(saved, timeline.unplaced, WORK_PER_DEAD_END)
+    if misfit is not wrong:
+        return misfit
+    concurrent = [one for one in timeline.unplaced if one.call <= wrong.ret and timeline.may_change(one)]
+    later = [one for one in timeline.unplaced if one.call > wrong.ret]
+    return timeline.first_misfit(saved, [*map(unanswered_copy, concurrent), wrong, *later], WORK_PER_DEAD_END)
 
 
 def _fits_before(timeline: Timeline, index: int) -> bool:

@@ -9,6 +9,20 @@ from harness.workloads.specified.values import error_of
 
 SHORTEST_TIMEOUT_NS = 500_000_000
 WORK_PER_DEAD_END = 1000
+_DOUBT = (
+    "The results also fit if {} got no answer, and a fault or a timeout has hit that call. "
+    "Does the client catch errors and return a value? Let them through."
+)
+_WRONG_CALL = "the call with the wrong result"
+
+
+def doubt_about(suspect: Invocation, wrong: Invocation) -> str:
+    return _DOUBT.format(_WRONG_CALL if suspect is wrong else suspect)
+
+
+def without_doubt_about_result(sentence: str) -> str:
+    """For a violation whose wrong result is known to have come from a node."""
+    return sentence.replace(f" {_DOUBT.format(_WRONG_CALL)}", "")
 
 
 def swallowed_error(timeline: Timeline, mistake: Mistake) -> Invocation | None:
