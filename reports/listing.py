@@ -13,6 +13,7 @@ from harness.record.profile import is_profile, read_profiles, verdict_of
 from harness.record.results import Verdict
 from harness.record.store import INDEX, is_own_index
 from harness.stored.backend_names import migrated_results
+from harness.stored.gate_results import newest_verdict
 from harness.text.lists import joined
 from harness.text.planted_bug import with_planted_bug
 from reports.pages.campaign import read_campaign
@@ -82,9 +83,8 @@ def overviews(store: Path) -> list[Overview]:
 def _decision(record: Path) -> Decision | None:
     with suppress(*READ_ERRORS):
         return msgspec.json.decode(record.read_bytes(), type=Decision)
-    with suppress(*READ_ERRORS):  # in a store of an earlier release, only the gate's history has its verdict
-        *_, newest = record.with_name("history.jsonl").read_bytes().splitlines()
-        return msgspec.json.decode(newest, type=Decision)
+    with suppress(*READ_ERRORS):
+        return msgspec.json.decode(newest_verdict(record), type=Decision)
     return None
 
 

@@ -34,6 +34,7 @@ from harness.regression.system.bench import Fit
 from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan, without_defaults
 from harness.runs.system_plan import PlanOptions, system_used
+from harness.stored.baselines import doubt_about_load
 from harness.workers.pool import WORKER_BYTES, Pool, WorkerDied, local_executor
 from nemesis.plan import PLAN_VERSION, Plan, Plant
 from nemesis.strategies import generate
@@ -194,11 +195,9 @@ def _refuse_other_options(path: Path, baseline: Baseline, asked: PlanOptions) ->
 
 def allowing_for_other_load(result: GateResult, baseline: Baseline) -> GateResult:
     """If a user's system had another load in the baseline, a worse figure need not be the change's fault."""
-    if baseline.plan_version == PLAN_VERSION or not result.worse:
+    why = doubt_about_load(baseline.plan_version)
+    if not why or not result.worse:
         return result
-    why = (
-        "the baseline was measured with the load of an earlier release; write it again on the commit before the change"
-    )
     advisory = tuple(replace(comparison, hard=False) for comparison in result.comparisons)
     return replace(result, comparisons=advisory, unknown=(*result.unknown, why))
 

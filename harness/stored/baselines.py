@@ -1,9 +1,11 @@
-"""Makes the figures of a gate's baseline comparable, if its release did not count the operations that were due."""
+"""Makes the figures of a gate's baseline comparable, if its release had another load, or counted no due operations."""
 
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
+
+from nemesis.plan import PLAN_VERSION
 
 
 class Sides(NamedTuple):
@@ -12,6 +14,15 @@ class Sides(NamedTuple):
     base: Sequence[Any]
     head: Sequence[Any]
     have_outages: bool
+
+
+def doubt_about_load(plan_version: int) -> str:
+    """Why a worse figure need not be the change's fault. Empty if the baseline's plans had today's load."""
+    if plan_version == PLAN_VERSION:
+        return ""
+    return (
+        "the baseline was measured with the load of an earlier release; write it again on the commit before the change"
+    )
 
 
 def in_common_terms(base: Sequence[Any], head: Sequence[Any]) -> Sides:

@@ -79,7 +79,7 @@ def _messages(evidence: dict[str, Any]) -> str:
     if not effects:
         return f"affected no message{links}" if seen is not None else ""
     if seen is not None and seen < sum(filter(None, counts.values())):
-        seen = None  # in a run of an earlier release, it lacks the messages that were in flight
+        seen = None  # a total below its parts lacks the messages that were in flight
     text = f"{effects} messages{links}" if seen is None else f"{effects} of {count(seen, 'message')}{links}"
     if earlier:
         faults = evidence.get("taken_by")

@@ -111,15 +111,14 @@ class Proposer(Agent):
         self.on_submit(text)
 
     def execute(self, text):
-        match text.split():
+        match str(text).split():
             case ["write", key, value]:
                 self.data[key] = value
                 return None
             case ["read", key, _]:
                 return self.data.get(key)
 
-    def finish(self, text, result):
-        self.pending = [other for other in self.pending if other != text]
+    def answer(self, text, result):
         if text in self.clients:
             self.socket.sendto(json.dumps(result).encode(), self.clients.pop(text))
 
@@ -155,7 +154,8 @@ class Proposer(Agent):
         if len(self.voters) == MAJORITY:
             self.broadcast("learner", "chosen", instance=instance, values=[value])
             self.log.append(value)
-            self.finish(value, self.execute(value))
+            self.answer(value, self.execute(value))
+            self.pending = [other for other in self.pending if other != value]
             self.prepare()
 
     def on_query(self, sender, instance):

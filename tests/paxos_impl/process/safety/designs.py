@@ -141,11 +141,15 @@ def values_of(kind):
 
 
 @functools.cache
+def source_with_edition(design):
+    """A constant stands in for the file's checksum."""
+    return f"{design.source()}    EDITION = {zlib.crc32(design.source().encode())}\n"
+
+
 def module_of(design):
-    source = design.source()
-    checksum = zlib.crc32(source.encode())
-    module = sys.modules[f"design_{checksum}"] = types.ModuleType(f"design_{checksum}")
-    exec(f"{source}    EDITION = {checksum}", vars(module))  # a constant stands in for the file's checksum
+    name = f"design_{zlib.crc32(design.source().encode())}"
+    module = sys.modules[name] = types.ModuleType(name)
+    exec(source_with_edition(design), vars(module))
     return module
 
 

@@ -16,7 +16,7 @@ import pytest
 from paxos_impl import Cluster, KeyValueStore, SetupError, backup_directory, connect, restore
 from paxos_impl.process.tcp.options import tls_contexts
 from tests.paxos_impl.process import machines
-from tests.paxos_impl.process.safety.designs import Design, module_of
+from tests.paxos_impl.process.safety.designs import Design, module_of, source_with_edition
 from tests.paxos_impl.process.test_tcp import make_certificate
 
 pytestmark = pytest.mark.slow
@@ -80,7 +80,7 @@ def test_old_directory_opens_only_with_its_class(release, tmp_path, tmp_path_fac
 @pytest.mark.parametrize("release", [TYPED, *at_night(WITH_SCHEMA)], indirect=True)
 def test_typed_directory_and_backup_keep_their_meaning(release, tmp_path):
     design = Design("dataclass", "dict[int, Item] = {}", (("status", "Status"),))
-    assert start_python(release, "-c", design.source() + FILL_TYPED, tmp_path).wait(PATIENCE_S) == 0
+    assert start_python(release, "-c", source_with_edition(design) + FILL_TYPED, tmp_path).wait(PATIENCE_S) == 0
     restore(tmp_path / "backup", tmp_path / "restored")
     for version in (1, 2):
         with pytest.raises(SetupError, match=r"[sS]tatus"):
