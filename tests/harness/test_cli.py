@@ -493,7 +493,11 @@ def test_shrink_prints_the_remaining_faults(call: Call, bad: Path, tmp_path: Pat
     assert ended.code == 0
     assert "from 1 to 0 faults" in ended.out
     assert "torture explain small/shrunk.json" in ended.out
-    assert sorted(path.name for path in (tmp_path / "small").iterdir()) == ["shrunk", "shrunk.json", "test_shrunk.py"]
+    assert sorted(path.name for path in (tmp_path / "small").glob("[!.]*")) == [
+        "shrunk",
+        "shrunk.json",
+        "test_shrunk.py",
+    ]
 
 
 def test_shrinking_a_passing_plan_exits_with_3(call: Call, good: Path) -> None:

@@ -164,7 +164,9 @@ def test_a_simulated_failure_is_reported_and_replayed_first_next_time(pytester: 
             short = {"duration": "300ms", "settle": "700ms", "clients": 2, "rate": 50}
             torture.simulate(runs=2, jobs=1, mutant="P01", strategy="no-faults", shrink_for=0, explain=False, **short)
     """)
-    run(pytester).stdout.fnmatch_lines(["1 new finding; 2 of 2 runs broke a rule; see *report.html", "rule     *"])
+    run(pytester).stdout.fnmatch_lines(
+        ["*P01: 1 new finding; 2 of 2 runs broke a rule; see *report.html", "rule     *"]
+    )
     run(pytester).stdout.fnmatch_lines(["the plan that failed last time * fails again"])
 
 

@@ -221,6 +221,9 @@ class Client:
         self.asked += 1
         return {"one": 1} if self.asked == 1 else {}
 
+    def run_on_scheduler(self, *_: object) -> None:
+        pass
+
     def get_executor(self, **_: object) -> Silent:
         return self.executor
 

@@ -185,7 +185,7 @@ def test_one_node_is_measured_once_and_again_with_the_same_options(tmp_path):
     directory, _ = stored(tmp_path)
     done = torture(f"profile {directory} --system multi-paxos --hold 1s --jobs 1", tmp_path / "again")
     assert done.exit_code == 0, done.out + done.err
-    (file,) = tmp_path.glob("again/profile/*/profile.json")
+    (file,) = tmp_path.glob("again/profile/[0-9]*/profile.json")
     before, after = json.loads(file.read_text())["profiles"]
     assert after["setup"] == before["setup"] | {"hold_ns": 1_000_000_000}
     for profile in (before, after):

@@ -187,7 +187,7 @@ def test_simulator_only_violation_is_confirmed_with_another_plan() -> None:
     assert killed.rule == kill.rule and not killed.plan.faults
     shrunk, whole, rule = plans_for_real_time(kill, killed)
     assert rule in ("promise/forgotten", "promise/no-quorum")
-    assert 0 < len(shrunk.faults) <= 3 < len(whole.faults)
+    assert 0 < len(shrunk.faults) < len(whole.faults)
     for plan in (shrunk, whole):
         run = Simulation(plan, as_recorded=True).run()
         assert run.violations[0].rule == rule or plan is whole

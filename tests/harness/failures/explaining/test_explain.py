@@ -156,7 +156,7 @@ def test_full_disk_leaves_no_worse_explanation_behind(lost_write, tmp_path, monk
 def test_paxos_account_names_the_instance_and_the_step_that_broke_a_rule(tmp_path):
     campaign = harness.simulate(mutant="A08", runs=60, jobs=1, fail_fast=True, explain=False, store=tmp_path)
     explanation = harness.explain(campaign.findings[0].directory)
-    assert "promise/incomplete" in explanation.summary[0]
+    assert any("broke promise/incomplete" in sentence for sentence in explanation.summary)
     assert any(sentence.startswith("Instance (slot)") for sentence in explanation.summary)
     assert any(event.is_key and "promise/incomplete" in event.text for event in explanation.events)
     assert len(explanation_text(explanation).splitlines()) <= 40
