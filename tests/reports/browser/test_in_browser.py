@@ -199,7 +199,7 @@ def test_static_plots_are_shown_without_javascript(browser: Any, illustrated: Pa
     words = " ".join(browser.call("DOMSnapshot.captureSnapshot", computedStyles=[])["strings"])
     assert "This breaks agreement" in words and "Violation found" in words
     root = browser.call("DOM.getDocument")["root"]["nodeId"]
-    for selector, visible in (("#static object", True), (".told li", True), ("#live", False), ("#copy", False)):
+    for selector, visible in (("#static object", True), (".lanes", True), ("#live", False), ("#copy", False)):
         node = browser.call("DOM.querySelector", nodeId=root, selector=selector)["nodeId"]
         try:
             shown = bool(browser.call("DOM.getBoxModel", nodeId=node))
