@@ -289,11 +289,7 @@ class KnowsVoteByBallot(Acceptor):
         return vote is not None and vote[0] == ballot
 
 
-@harmless(
-    "AQ2",
-    rule="an acceptor never lowers its promise (P1a)",
-    equivalent="the candidate loses one promise at most and tries again with a higher ballot",
-)
+@bug("AQ2", rule="a candidate gets every page of a promise in one ballot", breaks="P", oracle="liveness, durability")
 class StrictPrepare(Acceptor):
     """A repeated Prepare of the promised ballot is refused."""
 

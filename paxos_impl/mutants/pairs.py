@@ -14,5 +14,4 @@ PAIRS: tuple[Pair, ...] = (
     Pair("LQ1+P28", "a second chosen value silently replaces the first, so only an external check sees it"),
     Pair("TQ1+A03", "an unsynced message from an earlier incarnation is accepted"),
     Pair("E14+P03", "without pre-vote a ballot used before the restart is prepared again"),
-    Pair("AQ2+EQ4", "a lost promise is never resent, and the ballot is never abandoned"),
 )

@@ -25,7 +25,7 @@ def test_make_torture_passes_and_writes_the_reports_and_plots(user_in_clone):
     assert "store/summary.html" in made.files
     page = (store / "summary.html").read_text()
     linked = {store / link for link in re.findall(r'<a href="([^"]+)"', page)}
-    assert linked == {(store / part / "latest/report.html").resolve() for part in stores}
+    assert linked == {(store / part / "latest/report.html").resolve() for part in stores} | {store / "index.html"}
     assert page.count("data:image/png") == 6
     for cluster in ("three replicas", "separate roles"):
         # On an overloaded machine a fault can fall into an election, or start late. The screen must then say so.

@@ -155,7 +155,7 @@ def test_a_bad_file_is_reported_by_its_name_and_what_is_wrong(tmp_path: Path, te
 
 def test_planted_bug_can_replace_two_classes_even_if_they_are_renamed(tmp_path: Path) -> None:
     file = tmp_path / "two.py"
-    second = FIRST.replace("Acceptor", "Proposer").replace("One", "Two").replace("may_promise", "is_quorum")
+    second = FIRST.replace("Acceptor", "Proposer").replace("One", "Two").replace("may_promise", "on_promise")
     file.write_text(HEAD + "from paxos_impl.proposer import Proposer\n" + FIRST + second + "Kept, One = One, None\n")
     (one,) = find(f"{file}:X1")
     assert [place for place, _ in one.classes] == ["proposer", "acceptor"]
