@@ -416,7 +416,7 @@ def test_planted_bug_from_a_users_file_works_in_every_command(
 def test_run_that_cannot_finish_suggests_replay_instead_of_shrink(
     call: Call, tmp_path: Path, ends: str, told: str
 ) -> None:
-    unmade = BUGS.replace("proposer", "client").replace("Proposer", "ClientSession")
+    unmade = BUGS.replace("proposing.quorums", "client").replace("Quorums", "ClientSession")
     (tmp_path / "bugs.py").write_text(unmade.replace("is_quorum", "__init__").replace("return True", ends))
     limit = "1s" if "hang" in told else "5m"
     campaign = call("simulate", *SHORT, "--runs", 1, "--jobs", 1, "--hang", limit, "--mutant", "bugs.py:MINE")

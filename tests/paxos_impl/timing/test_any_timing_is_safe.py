@@ -9,7 +9,7 @@ from nemesis.strategies.frame import Frame
 from paxos_impl.runtime import context
 from tests.paxos_impl.timing.erratic import Erratic
 
-PROGRESS = ("election/", "liveness/", "catch-up/unanswered")
+PROGRESS = ("election/", "liveness/", "catch-up/unanswered", "proposal/not-repeated")
 
 
 class ForgetsPromises(Erratic):
