@@ -31,6 +31,8 @@ class Branch:
     is_returned: bool = False
     inner: "Branch | None" = None
     """The last branch in the functions that the condition called."""
+    is_in_gate: bool = False
+    """Whether the send barrier or its hooks have evaluated it, for a message that was already made."""
     gives_up: bool = False
     """Whether it led straight to a bare ``return``, a ``break`` or a ``continue``."""
 
@@ -71,6 +73,14 @@ def following(path: Path) -> Iterator[None]:
         sys.settrace(before)
 
 
+def _is_in_gate(frame: FrameType | None) -> bool:
+    while frame is not None and is_tested(frame.f_code):
+        if frame.f_code.co_qualname.startswith("Gate."):
+            return True
+        frame = frame.f_back
+    return False
+
+
 class _Call:
     """Follows one call of a function."""
 
@@ -105,6 +115,7 @@ class _Call:
         if statement is not None and condition is not None and not is_comprehension:
             operand = condition.operand if isinstance(condition, ast.UnaryOp) else condition
             branch = Branch(here, ast.unparse(condition), _values(condition, frame), isinstance(operand, ast.Call))
+            branch.is_in_gate = _is_in_gate(frame)
             self._open = (statement, branch)
             self._branches_before = len(self._path.branches)
 

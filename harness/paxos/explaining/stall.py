@@ -187,7 +187,7 @@ def _add_reason(narrator: Narrator, turn: Turn, outcome: str, before: Action | N
     branches = journal.branches_before(before) if before else journal.path_of(turn).branches
     branches = [branch for branch in branches if branch.frame.is_own and branch.frame.function != "Agent.is_stale"]
     if turn.kind != "sync":
-        branches = [branch for branch in branches if not branch.frame.function.startswith("Gate.")]
+        branches = [branch for branch in branches if not branch.is_in_gate]
     if not branches:
         return
     deciding = next((branch for branch in branches if branch.gives_up), branches[-1])

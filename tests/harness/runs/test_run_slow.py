@@ -153,7 +153,7 @@ def ballots_mixed() -> Iterator[Plan]:
         where: dict[str, int | float | str] = {"way": "out", "peer": acceptor, **params}
         return Fault(kind, f"agent:{proposer}", at_ns=SECOND, duration_ns=2 * SECOND, params=where)
 
-    patient = replace(TIMING, election_timeout_ns=400 * MS)
+    patient = replace(TIMING, election_timeout_ns=400 * MS, adaptive=False)  # the slow clock must choose the leader
     for seed in range(4):
         yield replace(
             BASE,

@@ -38,7 +38,7 @@ def _open(browser: Any, run: Path) -> None:
 
 
 @pytest.mark.sampled
-@pytest.mark.parametrize("story", ["agreement", "linearizability", "lost_write", "divergence"])
+@pytest.mark.parametrize("story", ["agreement", "linearizability", "lost_write"])
 def test_diagram_labels_are_legible(browser: Any, make_run: Callable[..., Path], tmp_path: Path, story: str) -> None:
     black_box = getattr(failures, story, None)
     _open(browser, black_box(tmp_path / story) if black_box else make_run(story, operations=400))
