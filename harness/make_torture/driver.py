@@ -84,6 +84,8 @@ def _written_page(parts: Sequence[Part], outcomes: Sequence[Outcome], repeat: st
         return write_summary(store, outcomes, repeat)
     except OSError as error:
         outcomes[index].warnings.insert(0, f"cannot write {store / PAGE}: {error.strerror}")
+        if isinstance(error, FileExistsError):
+            return None
         with contextlib.suppress(OSError):
             (store / RECORD).unlink(missing_ok=True)
             (store / PAGE).unlink()  # it would show the verdict of an earlier test

@@ -2,6 +2,7 @@
 
 import base64
 import contextlib
+import errno
 import os
 import shlex
 from collections.abc import Sequence
@@ -23,6 +24,7 @@ from nemesis.faults import KINDS
 PAGE = "summary.html"
 RECORD = "summary.json"
 """The page can be written again from this file. Its paths are relative to the store."""
+_IN_TITLE = " · make torture".encode()
 PLOTS = ("timeline", "latency", "availability")
 _VERDICTS = {code: verdict.value for verdict, code in EXIT_CODES.items()}
 
@@ -59,6 +61,7 @@ def write_summary(store: Path, outcomes: Sequence[Outcome], repeat: str, ended: 
     from reports.pages.templating import render, write_page
 
     store.mkdir(parents=True, exist_ok=True)
+    _must_be_own(store)
     sections = [_section(outcome, store) for outcome in outcomes]
     leading = sections[outcomes.index(leading_outcome(outcomes))]
     ended = ended or datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC")
@@ -76,6 +79,19 @@ def write_summary(store: Path, outcomes: Sequence[Outcome], repeat: str, ended: 
     record = _Record(leading.verdict, headline(outcomes), list(outcomes), repeat, ended)
     write_atomically(store / RECORD, msgspec.json.encode(record, enc_hook=lambda path: _link(path, store)))
     return store / PAGE
+
+
+def _must_be_own(store: Path) -> None:
+    """Raises FileExistsError if a file of the user's has the name of the page or of its record."""
+    page, record = store / PAGE, store / RECORD
+    if page.is_file() and _IN_TITLE not in page.read_bytes():
+        raise _not_replaced(page)
+    if record.is_file() and _read_record(store) is None:
+        raise _not_replaced(record)
+
+
+def _not_replaced(path: Path) -> FileExistsError:
+    return FileExistsError(errno.EEXIST, f"torture did not write {path}; move it away, or choose another --store")
 
 
 def renew_summary(run: Path) -> list[str]:

@@ -65,10 +65,10 @@ def _nothing_really_runs(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Non
         "harness.paxos.shrinking.SimulatorTactics._simulate", lambda _, plan: about_to_run(plan, "simulator")
     )
     monkeypatch.setattr(
-        "harness.paxos.backends.simulated.simulation.simulate", lambda plan: about_to_run(plan, "simulator")
+        "harness.paxos.backends.simulated.simulation.simulate", lambda plan, **_: about_to_run(plan, "simulator")
     )
     monkeypatch.setattr(
-        "harness.paxos.backends.lockstep.simulation.run_in_lockstep", lambda plan: about_to_run(plan, "lockstep")
+        "harness.paxos.backends.lockstep.simulation.run_in_lockstep", lambda plan, **_: about_to_run(plan, "lockstep")
     )
 
 
@@ -88,7 +88,7 @@ def test_commands_on_a_stored_run_use_its_system_and_backend_or_exit_with_an_err
         main([*command.split(), "--json"])
     error = json.loads(capsys.readouterr().out)["error"]
     backend = TABLE[command][list(RUNS).index(kind)]
-    assert ended.value.code == 2
+    assert ended.value.code == 2, error
     if backend is REFUSED:
         assert not error.startswith("<")
     else:

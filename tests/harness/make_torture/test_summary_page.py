@@ -34,6 +34,17 @@ def test_page_has_every_verdict_and_keeps_text_as_text(exit_code, tmp_path):
     assert "&lt;marquee&gt;" in page
 
 
+@pytest.mark.parametrize("name", ["summary.html", "summary.json"])
+def test_only_an_earlier_summary_is_replaced(name, tmp_path):
+    outcomes = crowded_outcomes([0, 0, 0, 0])
+    for _ in range(2):
+        write_summary(tmp_path, outcomes, "make torture")
+    (tmp_path / name).write_text("{}")
+    with pytest.raises(FileExistsError, match=name):
+        write_summary(tmp_path, outcomes, "make torture")
+    assert (tmp_path / name).read_text() == "{}"
+
+
 def test_page_holds_the_plots_and_its_links_outlast_the_next_run(tmp_path):
     run = tmp_path / "other store" / "run #1"
     run.mkdir(parents=True)

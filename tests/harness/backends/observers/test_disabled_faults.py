@@ -87,7 +87,8 @@ def run(kind: str, folder: Path, source: Path):
 
 
 def test_every_kind_on_real_processes_has_an_edit():
-    assert {edit.kind for edit in EDITS} == KINDS.keys() - ProcessesBackend.unsupported_kinds().keys()
+    """A user's own fault has no code here that could be disabled."""
+    assert {edit.kind for edit in EDITS} == KINDS.keys() - ProcessesBackend.unsupported_kinds().keys() - {"custom"}
 
 
 def test_every_edit_fits_the_source():
