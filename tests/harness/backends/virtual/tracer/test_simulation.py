@@ -252,6 +252,7 @@ def test_failed_sync_is_reported_once_per_descriptor_and_full_disk_rejects_write
         value(cluster, "os.write(fd := os.open('g', os.O_CREAT | os.O_RDWR), b'lost') and error_of(os.fsync, fd)") == 5
     )
     assert value(cluster, "open('g', 'rb').read()") == b"lost"  # from the page cache
+    assert value(cluster, "os.truncate('g', 0)") is None
     cluster.simulation.set_disk_condition(0, "set_full", 1)
     assert value(cluster, "error_of(os.mkdir, 'd'), error_of(os.write, os.open('g', os.O_WRONLY), bytes(99))") == (
         28,
