@@ -16,7 +16,7 @@ from harness.paxos.meters.requests import CheckTests
 from harness.regression.changed_lines import Line
 from reports.wording import count
 
-NEEDED_BY_TESTS = ("tests", "benchmarks", "docs", "pyproject.toml")
+NEEDED_BY_TESTS = ("tests", "benchmarks", "docs", "tools", "pyproject.toml")
 QUICK = "not slow and not nightly"
 SLOW = "slow and not nightly"
 FILES_AT_ONCE = {QUICK: 10, SLOW: 3}
