@@ -1,12 +1,12 @@
 """A wrong result leads to the node that sent it, and to what that node did with the blamed value."""
 
 import json
-import shutil
 from types import SimpleNamespace
 
 import pytest
 
 import harness
+from harness.backends.virtual.stacks.tools import PY_SPY
 from harness.checkers.linearizability.specified.discrepancy import discrepancy
 from harness.checkers.recording import Op
 from harness.failures.explaining.replies import has_sent_result, reply_to
@@ -90,7 +90,7 @@ def test_repeated_value_leads_to_its_instances_and_the_snapshot_between_them(tmp
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(not shutil.which("py-spy"), reason="needs py-spy")
+@pytest.mark.skipif(not PY_SPY.find(), reason="needs py-spy")
 def test_lost_value_leads_to_the_stacks_of_both_replies(tmp_path):
     explanation = explained(tmp_path, "drop")
     assert "lacks 'item-2'" in explanation.headline
