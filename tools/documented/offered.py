@@ -127,7 +127,7 @@ KINDS: dict[str, Callable[[str], set[str]]] = {
     "list": _listed,
     "paxos_impl": _library_options,
     "plan": _plan_fields,
-    "rules": _found_in("docs/reference/rules.md", r"^\| `([\w/-]+)`"),  # generated from the code
+    "rules": _found_in("docs/reference/rules.md", r"`([\w-]+/[\w-]+)`"),  # generated from the code
     "pytest": _found_in("pytest_torture.py", r'"(--torture[\w-]+)"'),
     "make": _found_in("Makefile", r"^([\w-]+):.* ## "),
 }

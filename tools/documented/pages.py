@@ -57,7 +57,9 @@ class Pages:
             return False
         if kind == "make":
             return f"make {word}" in self._code
-        return self._words.issuperset(word.split("="))
+        if kind == "list":  # the pages leave the entries to `torture list`, and an option's choices to `--help`
+            return True
+        return word.partition("=")[0] in self._words
 
     def definitions(self) -> list[str]:
         """The blocks of Python that do nothing but define classes and functions."""

@@ -66,45 +66,23 @@ FUNCTIONS = (
     "quantile",
     "bundle",
 )
-RECORDS = (
-    Node,
-    Image,
-    Service,
-    Variables,
-    Bundle,
-    RunResult,
-    CampaignResult,
-    ReplayResult,
-    Explanation,
-    ShrinkResult,
-    Finding,
-    RetestResult,
-    PlanRetest,
-    Recording,
-    Op,
-    InjectedFault,
-    LogLine,
-)
+RECORDS = (Node, Image, RunResult, CampaignResult, Recording, Op, InjectedFault, LogLine)
 MAIN_MEMBERS: dict[type, str] = {
     Image: "name volumes user entrypoint cmd env mounts healthcheck",
-    Service: "name role once depends_on restart",
-    Bundle: "description contents",
     InjectedFault: "kind nodes start_ns end_ns hit(node)",
     CampaignResult: "verdict sentence runs failures findings failed_runs violations excused not_tried directory report",
-    ReplayResult: "verdict tries reproduced violations exact directory exit_code",
-    Explanation: "headline summary events notes exact",
-    ShrinkResult: "plan rule sentences minimal plan_file test_file run variations variations_failed",
-    Finding: "status state title count sentence rule directory cause plan other_plans explanation",
-    PlanRetest: "plan verdict sentence chance run",
 }
-"""The members of large results that the page describes. It names the others, which are just as public."""
+"""The members of large classes that the page describes. It names the others, which are just as public."""
+ONLY_NAMED = (Service, Variables, Bundle, ReplayResult, Explanation, ShrinkResult, Finding, RetestResult, PlanRetest)
+"""The page names the members of these classes, and leaves their descriptions to the code."""
 TOPICS = {
-    "[Larger deployments and first starts](your-system.md)": "cluster_sizes client_roles test_first_boot child_faults",
+    "[The system file](your-system.md)": "cluster_sizes roles client_roles excluded_faults test_first_boot child_faults",
+    "[Container images](images.md)": "image",
     "[Applications](applications.md)": "trusted",
     "[Boxes](network.md#boxes)": "isolated shared_directories refuses_root",
     "[Virtual time](virtual.md)": "start_date memory_mb processor_s processors whole_messages busy_waits",
     "[The disk](disk.md)": "disk_mb storage_promises corruptions",
-    "[Workloads](workloads.md)": "complete_watches workload_settings",
+    "[Workloads](workloads.md)": "complete_watches workload_settings removes_node",
     "[Consistency](consistency.md)": "consistency",
     "[Checkers](checkers.md)": "expected_errors agreement never_decreases never_decreases_until_restart checkers",
     "[Recovery](verdicts.md#recovery)": "read_only_after",
@@ -112,22 +90,6 @@ TOPICS = {
     "[Coverage](coverage.md)": "include_code exclude_code",
 }
 """The attributes of ``System`` that another page describes."""
-OVERVIEW = {
-    "start a node": "command processes environment files prepare ready",
-    "run it in a [container image](images.md)": "image services",
-    "shape the [cluster](#larger-deployments)": "nodes cluster_sizes roles client_roles",
-    "[set it up](#set-up-and-restarts), and repair it": "setup after_restart replace",
-    "talk to it, [in any language](clients.md)": "connect connect_cluster client_command",
-    "choose the [workload](workloads.md), or give a [specification](specifications.md)": "workload consistency",
-    "give a slow system more time": "start_timeout_s operation_timeout_s recovery_s failover_s",
-    "[aim faults](disk.md#aiming-at-one-call)": "leader log_events",
-    "add [operator actions](workloads.md#operator-actions), and vary the configuration": "actions undoes removes_node settings",
-    "say what it does not [tolerate](verdicts.md#recovery)": "excluded_faults read_only_after",
-    "say what its [storage](disk.md) promises": "storage_promises corruptions",
-    "[check logs and state](checkers.md)": "agreement never_decreases digest checkers",
-    "test an [application](applications.md), and not its database": "trusted",
-}
-"""The main members of ``System``, by task."""
 
 
 def reference() -> str:
@@ -149,18 +111,9 @@ def reference() -> str:
         "`Consensus` is a `System` with these defaults instead. It needs `command` and `learned`.",
         markdown_table(("attribute", "default", "meaning"), _attributes(Consensus)),
         *map(_record, RECORDS),
+        *map(_names_of_members, ONLY_NAMED),
     ]
     return "\n\n".join(part.strip() for part in parts) + "\n"
-
-
-def system_overview() -> str:
-    rows = ((task, ", ".join(map(_system_member, names.split()))) for task, names in OVERVIEW.items())
-    return markdown_table(("to", "define"), rows)
-
-
-def _system_member(name: str) -> str:
-    member = getattr(System, name)
-    return f"`{name}{_signature(member)}`" if inspect.isfunction(member) else f"`{name}`"
 
 
 def _system_attributes() -> Iterator[str]:
@@ -183,13 +136,22 @@ def _record(kind: type) -> str:
     main = [f"`{name}`" for name in MAIN_MEMBERS[kind].split()]
     table = markdown_table(("member", "meaning"), ((name, members[name]) for name in main))
     others = ", ".join(name for name in members if name not in main)
-    source = kind.__module__.replace(".", "/")
-    return f"## {kind.__name__}\n\n{table}\n`{source}.py` describes its other members: {others}."
+    return f"## {kind.__name__}\n\n{table}\n`{_source_file(kind)}` describes its other members: {others}."
+
+
+def _names_of_members(kind: type) -> str:
+    names = ", ".join(name for name, _ in _members(kind))
+    return f"## {kind.__name__}\n\n`{_source_file(kind)}` describes its members: {names}."
+
+
+def _source_file(kind: type) -> str:
+    return kind.__module__.replace(".", "/") + ".py"
 
 
 def _function(name: str, function: Callable[..., Any]) -> str:
     text = (inspect.getdoc(inspect.unwrap(function)) or "").replace("``", "`")
-    return f"## {name}\n\n`{name}{_signature(function)}`\n\n{text}"
+    summary, _, _ = text.partition("\n\n")
+    return f"## {name}\n\n`{name}{_signature(function)}`\n\n{summary}"
 
 
 def _signature(function: Callable[..., Any]) -> str:
@@ -206,6 +168,8 @@ def _members(kind: type) -> Iterator[tuple[str, str]]:
 
 def _attributes(kind: type) -> Iterator[tuple[str, str, str]]:
     for name, about in field_descriptions(kind).items():
+        if name.startswith("_"):
+            continue
         default = getattr(kind, name, None)
         yield f"`{name}`", f"`{default!r}`" if default or isinstance(default, int | float) else "none", about
 

@@ -27,6 +27,5 @@ PAGES: dict[str, Callable[[str], str]] = {
     **dict.fromkeys(
         ("reference/verdicts.md", "internals/excuses.md", "reference/histories.md", "reference/workloads.md"), fill
     ),
-    **dict.fromkeys(("reference/maelstrom.md", "reference/your-system.md"), fill),
 }
 """Maps each file name to a function that takes the page's current text and returns its new text."""

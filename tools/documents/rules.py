@@ -26,26 +26,29 @@ A [checker of your own](checkers.md) reports `NAME/violated`, unless it names it
 _ANOMALIES_INTRO = """## Anomalies
 
 If a history is not linearizable, one of these rules is reported, even if several apply.
+The violation says in words what was found.
 """
 _TRANSACTIONS_INTRO = """## Transactions
 
+These anomalies have Adya's and Elle's names; see [the levels](histories.md#transactions) that forbid them.
 The suffix `-realtime` or `-process` marks a cycle that needs the order of real time, or that of one client.
 """
-_GATE_INTRO = "## The gate of the built-in Paxos\n"
+_ETCD_INTRO = """## Reports of etcd's robustness tests
+
+Each file begins with the definitions of its rules.
+"""
 _PAXOS_INTRO = """## The built-in Paxos
 
-Some rules need the order of all steps, so they are checked only in the simulator and in lockstep. The sources are
-Lamport's *Paxos Made Simple* (PMS) and *The Part-Time Parliament* (PTP), and the papers that the rules name.
-
-A *slot* is a position in the log, and a *vote* is an accepted proposal. A
-*decree* is a command that the cluster itself writes to the log, such as a membership change.
+Each file begins with the definitions of its rules, and with their sources,
+such as Lamport's *Paxos Made Simple* (PMS) and *The Part-Time Parliament* (PTP).
+Some rules need the order of all steps, so they are checked only in the simulator and in lockstep.
+A *decree* is a command that the cluster itself writes to the log, such as a membership change.
 """
 _SECTION = re.compile(r"\n\nRules?\b[^\n]*\n(?:-+\n)?(?P<bullets>.*?)(?=\n\n|\Z)", re.DOTALL)
 """The paragraph of a docstring that is headed "Rule" or "Rules"."""
 _BULLET = re.compile(r"^\* (?P<names>[^:]+): (?P<text>.*?)(?=^\* |\Z)", re.DOTALL | re.MULTILINE)
 """For example, ``* agreement/two-values: all learners learn one value``. The text may span lines."""
 _NAME = re.compile(r"[a-z0-9-]+/[A-Za-z0-9-]+")
-_GATE = ("paxos/gate/", "paxos/meters/")
 _SUMMARY_OF_ANOMALIES = "checkers/recorded/linearizable"
 
 
@@ -88,21 +91,21 @@ def checkers_with_rules() -> Iterator[CheckerDocs]:
 
 def document() -> str:
     general: list[Rule] = []
-    paxos: list[Rule] = []
-    gate: list[Rule] = []
+    etcd: list[CheckerDocs] = []
+    paxos: list[CheckerDocs] = []
     for checker in checkers_with_rules():
-        if checker.name.startswith(_GATE):
-            gate += checker.rules
-        elif checker.name.startswith("paxos/"):
-            paxos += checker.rules
+        if checker.name.startswith("paxos/"):
+            paxos.append(checker)
+        elif checker.name.startswith("checkers/histories/etcd"):
+            etcd.append(checker)
         elif checker.name != _SUMMARY_OF_ANOMALIES:
             general += checker.rules
     sections = {
         "## Any system\n": _rule_table(general),
-        _ANOMALIES_INTRO: _anomaly_table(RULES),
-        _TRANSACTIONS_INTRO: _anomaly_table(MEANINGS),
-        _PAXOS_INTRO: _rule_table(paxos),
-        _GATE_INTRO: _rule_table(gate),
+        _ANOMALIES_INTRO: _anomaly_list(RULES),
+        _TRANSACTIONS_INTRO: _anomaly_list(MEANINGS),
+        _ETCD_INTRO: _file_table(etcd),
+        _PAXOS_INTRO: _file_table(paxos),
     }
     return "\n".join([_INTRO, *(f"{intro}\n{table}" for intro, table in sections.items())])
 
@@ -115,8 +118,16 @@ def _rule_table(rules: Iterable[Rule]) -> str:
     return markdown_table(("rule", "what must hold"), ((names, "<br>".join(texts[names])) for names in sorted(texts)))
 
 
-def _anomaly_table(meanings: dict[str, str]) -> str:
-    return markdown_table(("rule", "what was found"), ((f"`{NAME}/{name}`", text) for name, text in meanings.items()))
+def _file_table(checkers: Iterable[CheckerDocs]) -> str:
+    rows = []
+    for checker in checkers:
+        names = dict.fromkeys(f"`{name}`" for rule in checker.rules for name in rule.names)
+        rows.append((f"`harness/{checker.name}.py`", ", ".join(names)))
+    return markdown_table(("file", "rules"), rows)
+
+
+def _anomaly_list(names: Iterable[str]) -> str:
+    return ", ".join(f"`{NAME}/{name}`" for name in names) + "\n"
 
 
 def _on_one_line(text: str) -> str:

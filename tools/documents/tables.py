@@ -4,21 +4,14 @@ In a hand-written page, ``fill`` replaces the text between ``<!-- table: NAME --
 """
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from fnmatch import fnmatchcase
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 import msgspec
 
 from harness.checkers.histories.registry import FORMATS
-from harness.checkers.linearizability.models import MODELS
-from harness.checkers.recorded import evidence
-from harness.checkers.registry import BLACK_BOX_CHECKS
-from harness.commands.list import parameters
 from harness.devtools.markdown import markdown_table
-from harness.paxos.checkers.registry import CHECKERS
 from harness.record.excuses import RULES, Rule
-from harness.systems.bundled import maelstrom
 from harness.workloads.catalogue import WORKLOADS
 from nemesis.faults import KINDS, TARGETS
 from nemesis.faults.fault import Fault
@@ -35,31 +28,14 @@ from tools.documents.docstrings import field_descriptions
 
 _MARKERS = re.compile(r"(?P<begin><!-- table: (?P<name>[a-z ]+) -->\n).*?(?P<end><!-- end of table -->)", re.DOTALL)
 Row = Sequence[str]
-_GENERATED_FIELDS = (
-    "version",
-    "recorded_by",
-    "storm",
-    "reproducer",
-    "cluster.names",
-    "workload.settle_rate",
-    "workload.lists_apart",
-    "workload.bound",
-    "workload.malformed",
-    "workload.extras",
-    "workload.examples",
-    "workload.surveys_nodes",
-    "workload.quick_ending",
-    "workload.slows_down",
-    "faults.scenario",
-    "costs.*",
-    "virtual.*",
-    "steps.*",
-    "calls.*",
-    "limits.*",
-    "network.*",
-    "disk.*",
-)
-"""Patterns for the fields of a plan that users rarely write. The page only names them; the schema describes them."""
+_MAIN_FIELDS = """
+    name seed strategy duration_ns settle_ns heal final_power_cut faults checkers client_links_faulty system
+    cluster.deployment cluster.nodes
+    workload.clients workload.rate workload.keys workload.mix
+    faults.kind faults.target faults.at_ns faults.trigger faults.after_ns faults.duration_ns faults.params
+    faults.until faults.linger_ns faults.least_ns faults.from_ns faults.wait_ns faults.within_ns faults.name
+"""
+"""The fields of a plan that users often write. The page only names the others; the schema describes them."""
 
 
 def fill(text: str) -> str:
@@ -86,17 +62,10 @@ def step_targets() -> str:
 
 def faults() -> str:
     rows = (
-        (f"`{kind.name}`", kind.device, kind.about, ", ".join(f"`{name}`" for name in kind.params) or "none")
+        (f"`{kind.name}`", kind.about, ", ".join(f"`{name}`" for name in kind.params) or "none")
         for kind in KINDS.values()
     )
-    return markdown_table(("kind", "affects", "what it does", "parameters"), rows)
-
-
-def fault_parameters() -> str:
-    rows = (
-        (f"`{param.name}`", ", ".join(param.kinds), param.about, param.default, param.allowed) for param in parameters()
-    )
-    return markdown_table(("parameter", "fault kinds", "meaning", "default", "allowed"), rows)
+    return markdown_table(("kind", "what it does", "parameters"), rows)
 
 
 def excuses() -> str:
@@ -114,23 +83,18 @@ def targets() -> str:
     return markdown_table(("target", "selects"), ((f"`{name}`", about) for name, about in TARGETS.items()))
 
 
-def checks(listed: Iterable[tuple[str, str, Any]] = CHECKERS) -> str:
-    rows = [(name, about) for name, about, _ in listed]
-    return markdown_table(("check", "description"), [*rows, (evidence.NAME, evidence.ABOUT)])
-
-
 def fields() -> str:
     """Every field of a plan, with nested ones as ``part.field``."""
     described = []
     only_named = []
     for row in _fields(Plan, ""):
         name = row[0]
-        if any(fnmatchcase(name, f"`{pattern}`") for pattern in _GENERATED_FIELDS):
-            only_named.append(name)
-        else:
+        if name.strip("`") in _MAIN_FIELDS.split():
             described.append(row)
+        else:
+            only_named.append(name)
     table = markdown_table(("field", "default", "meaning"), described)
-    note = "The harness usually writes the remaining fields, which the [schema](../schemas/plan.schema.json) describes"
+    note = "The [schema](../schemas/plan.schema.json) describes the other fields"
     return f"{table}\n{note}: {', '.join(only_named)}.\n"
 
 
@@ -181,35 +145,17 @@ def workloads() -> str:
     return markdown_table(("`--workload`", "needs", "model", "what the clients do"), rows)
 
 
-def maelstrom_workloads() -> str:
-    rows = (
-        (f"`{name}`", WORKLOADS[own_name].about, f"`{WORKLOADS[own_name].model}`")
-        for name, own_name in maelstrom.WORKLOADS.items()
-    )
-    return markdown_table(("`-w`", "what the clients do", "[model](histories.md)"), rows)
-
-
-def models() -> str:
-    return markdown_table(("model", "operations"), ((f"`{name}`", model.about) for name, model in MODELS.items()))
-
-
 TABLES: dict[str, Callable[[], str]] = {
     "exit codes": lambda: EXIT_CODES,
     "events": events,
     "faults": faults,
-    "parameters": fault_parameters,
     "targets": targets,
     "step events": step_events,
     "step targets": step_targets,
-    "checks": checks,
     "excuses": excuses,
-    "black box checks": lambda: checks(BLACK_BOX_CHECKS),
     "api": api.reference,
     "fields": fields,
     "formats": formats,
     "gate costs": lambda: markdown_table(gate_costs.HEADINGS, gate_costs.rows()),
-    "models": models,
-    "maelstrom workloads": maelstrom_workloads,
-    "system": api.system_overview,
     "workloads": workloads,
 }

@@ -11,11 +11,11 @@ from tools.documents.commands import reference
 
 
 def test_reference_names_every_option_under_its_command() -> None:
-    sections = dict(section.split("\n", 1) for section in reference().split("## torture ")[1:])
+    rows = dict(re.findall(r"^\| `torture (\w+)` (.*)$", reference(), re.MULTILINE))
     for name in COMMANDS:
         command = torture.get_command(click.Context(torture), name)
         assert command is not None
-        named = {"--json", *re.findall(r"--[\w-]+", sections[name])}
+        named = {"--json", *re.findall(r"--[\w-]+", rows[name])}
         options = [option for option in command.params if isinstance(option, click.Option) and not option.hidden]
         assert [option.name for option in options if named.isdisjoint(option.opts)] == [], name
 

@@ -5,8 +5,6 @@ from __future__ import annotations
 import ast
 import json
 import re
-import subprocess
-import sys
 from pathlib import Path
 
 import click
@@ -23,19 +21,11 @@ FINDINGS = sorted(DOCS.parent.glob("benchmarks/hunt/**/*.md"))
 EVERY_PAGE = [*sorted(DOCS.parent.glob("*.md")), *sorted(DOCS.rglob("*.md")), *FINDINGS]
 EVERY_PAGE.remove(DOCS / "sample/summary.md")
 NAMES = [str(page.relative_to(DOCS.parent)) for page in EVERY_PAGE]
-COMMANDS_PAGE = "reference/commands.md"
 LINK = re.compile(r"\]\(([^)#:\s]*)(?:#([^)\s]+))?\)")
 COMMAND = re.compile(r"^(?:\$ )?(?:\.venv/bin/)?torture ([a-z]+)\b(.*)$", re.MULTILINE)
 
 
-def test_the_page_of_commands_is_not_stale() -> None:
-    """In a new process, because click remembers the help options with which another test has invoked a command."""
-    script = f"from tools.documents.pages import PAGES; print(end=PAGES[{COMMANDS_PAGE!r}](''))"
-    page = subprocess.run([sys.executable, "-X", "utf8", "-c", script], capture_output=True, check=True).stdout
-    assert page == (DOCS / COMMANDS_PAGE).read_bytes(), "run: make docs"
-
-
-@pytest.mark.parametrize("name", [name for name in PAGES if name != COMMANDS_PAGE])
+@pytest.mark.parametrize("name", PAGES)
 def test_a_generated_page_is_not_stale(name: str) -> None:
     now = (DOCS / name).read_text(encoding="utf-8")
     assert PAGES[name](now) == now, "run: make docs"

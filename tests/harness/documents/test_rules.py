@@ -8,9 +8,12 @@ from pathlib import Path
 
 import pytest
 
+from harness.checkers.linearizability.explain import RULES
+from harness.checkers.linearizability.outcome import NAME
+from harness.checkers.transactions.explain import MEANINGS
 from harness.record import excuses
 from tests.harness.documents.rule_ids import rule_ids
-from tools.documents.rules import Rule, document, rules_of
+from tools.documents.rules import Rule, checkers_with_rules, document, rules_of
 
 ROOT = Path(__file__).parents[3]
 HARNESS = ROOT / "harness"
@@ -30,8 +33,10 @@ ENGINES = {"counting", "values"}
 
 @pytest.fixture(scope="module")
 def defined():
-    rows = re.findall(r"^\| (`.*?`) \| .{15,} \|$", document(), re.MULTILINE)
-    return {name for row in rows for name in re.findall(r"`(\S+?)`", row)} | excuses.KNOWN.keys()
+    """The ids that the page lists and that the code describes, and those of the excuses."""
+    described = {name for checker in checkers_with_rules() for rule in checker.rules for name in rule.names}
+    described |= {f"{NAME}/{name}" for name in (*RULES, *MEANINGS)}
+    return described.intersection(re.findall(r"`(\S+?)`", document())) | excuses.KNOWN.keys()
 
 
 @pytest.fixture(scope="module")
