@@ -1,7 +1,7 @@
 """Generates the signatures and descriptions in ``docs/reference/api.md`` from the code."""
 
 import inspect
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property
 from typing import Any
 
@@ -9,7 +9,6 @@ import harness
 from harness.api.options import Options
 from harness.campaigns.tally import CampaignResult
 from harness.checkers.recording import InjectedFault, Op, Recording
-from harness.consensus.system import Consensus
 from harness.devtools.markdown import markdown_table
 from harness.failures.bundles.writing import Bundle
 from harness.failures.reproducing.replay import ReplayResult
@@ -36,12 +35,6 @@ CLASSES = {
     "OneOf": "`OneOf(*values)`: a setting whose choice varies between runs.",
     "Refused": "Raise it in a client if the operation certainly had no effect.",
     "Specification": "What one correct copy of your service does. See [specifications](specifications.md).",
-    "operation": "Marks a method of a specification that clients call.",
-    "invariant": "Marks a method of a specification that checks its state, or the history of a key.",
-    "key": "In a specification: generates an argument that names an independent object, such as an account.",
-    "unique": "In a specification: generates an argument that no other call uses.",
-    "earlier": "In a specification: takes an argument from an earlier call, such as a ticket that it returned.",
-    "ANY": "Matches every value in a result.",
     "Workload": "What clients do, and the model that checks it. See [workloads](workloads.md).",
     "Checker": "Your own check of a run. Its method `check(run)` gets a `Recording`, described below.",
     "Inconclusive": "Raise it in a checker if the run contains nothing to check.",
@@ -53,6 +46,9 @@ CLASSES = {
     "Interrupted": "A `KeyboardInterrupt`, raised after Ctrl-C, SIGTERM or a hangup, or when the output is closed. "
     " Its `result` is what was done and saved by then.",
 }
+SPECIFICATION_NAMES = ("operation", "invariant", "key", "unique", "earlier", "ANY")
+MAIN_OPTIONS = ("duration", "faults", "checkers", "plan", "settings", "mix", "settle")
+"""The other options take the same values as on the command line."""
 FUNCTIONS = (
     "run",
     "simulate",
@@ -93,27 +89,35 @@ TOPICS = {
 
 
 def reference() -> str:
-    assert {*CLASSES, *FUNCTIONS} == set(harness.__all__), "describe every public name"
+    assert {*CLASSES, *SPECIFICATION_NAMES, *FUNCTIONS} == set(harness.__all__), "describe every public name"
     parts = [
         *(_function(name, getattr(harness, name)) for name in FUNCTIONS),
         "## Options\n\nThe `**options` of `run` and `simulate`.",
-        markdown_table(("option", "meaning"), _members(Options)),
+        *_options(),
         "## Classes",
         markdown_table(("name", "purpose"), ((f"`{name}`", about) for name, about in CLASSES.items())),
+        f"[Specifications](specifications.md) describes {_listed(SPECIFICATION_NAMES)}.",
         "## System",
         "Derive your class from `System`. It needs `command` or `image`, and `connect` or `client_command`.",
         *_system_attributes(),
         markdown_table(("method", "meaning"), _methods(System)),
         "## Consensus",
-        "These members describe the [log that your nodes print](consensus.md). They apply to any `System` with `learned`.",
-        markdown_table(("attribute", "default", "meaning"), _attributes(PrintedLog)),
-        markdown_table(("method", "meaning"), _methods(PrintedLog)),
-        "`Consensus` is a `System` with these defaults instead. It needs `command` and `learned`.",
-        markdown_table(("attribute", "default", "meaning"), _attributes(Consensus)),
+        _consensus(),
         *map(_record, RECORDS),
         *map(_names_of_members, ONLY_NAMED),
     ]
     return "\n\n".join(part.strip() for part in parts) + "\n"
+
+
+def _listed(names: Iterable[str]) -> str:
+    return ", ".join(f"`{name}`" for name in names)
+
+
+def _options() -> Iterator[str]:
+    about = field_descriptions(Options)
+    yield markdown_table(("option", "meaning"), ((f"`{name}`", about[name]) for name in MAIN_OPTIONS))
+    others = _listed(name for name in about if name not in MAIN_OPTIONS)
+    yield f"`torture run --help` describes the other options: {others}."
 
 
 def _system_attributes() -> Iterator[str]:
@@ -127,6 +131,15 @@ def _system_attributes() -> Iterator[str]:
     yield markdown_table(("attribute", "default", "meaning"), rows.values())
     yield "The other attributes are described with their topics, and in `harness/systems/system.py`:"
     yield "\n".join(links)
+
+
+def _consensus() -> str:
+    names = ", ".join(name for name, _ in _members(PrintedLog))
+    return (
+        "`Consensus` is a `System` with other defaults. It needs `command` and `learned`.\n"
+        f"[Your own Paxos](consensus.md) and `{_source_file(PrintedLog)}` describe these members, "
+        f"which apply to any `System` with `learned`: {names}."
+    )
 
 
 def _record(kind: type) -> str:

@@ -20,7 +20,7 @@ EXIT_CODES = """\
 |---|---|
 | 0 | PASS. `replay`: the result was reproduced. `shrink`: the smaller plan still fails. `matrix`: all bugs were found. |
 | 1 | FAIL, even if the run was interrupted. `matrix`: a planted bug was not found, or the correct code failed. |
-| 2 | The test could not be done as you asked; see [below](#causes-of-exit-code-2). |
+| 2 | The test could not be done as you asked. The message names the cause, such as a mistake in a file. |
 | 3 | INCONCLUSIVE. `replay`: not reproduced. `shrink`: the plan does not fail. `retest`: the fix is not confirmed. |
 | 4 | `gate`, `compare`: a metric is worse than the baseline. |
 | 70 | ERROR: the harness failed, or two simulated runs of one plan differed. |

@@ -33,8 +33,10 @@ _TRANSACTIONS_INTRO = """## Transactions
 These anomalies have Adya's and Elle's names; see [the levels](histories.md#transactions) that forbid them.
 The suffix `-realtime` or `-process` marks a cycle that needs the order of real time, or that of one client.
 """
-_ETCD_INTRO = """## Reports of etcd's robustness tests
+_MODELS_INTRO = """## Other models, and etcd's reports
 
+These rules belong to [workloads](workloads.md) such as queues, locks and watches,
+and to the reports of etcd's robustness tests.
 Each file begins with the definitions of its rules.
 """
 _PAXOS_INTRO = """## The built-in Paxos
@@ -91,20 +93,20 @@ def checkers_with_rules() -> Iterator[CheckerDocs]:
 
 def document() -> str:
     general: list[Rule] = []
-    etcd: list[CheckerDocs] = []
+    models: list[CheckerDocs] = []
     paxos: list[CheckerDocs] = []
     for checker in checkers_with_rules():
         if checker.name.startswith("paxos/"):
             paxos.append(checker)
-        elif checker.name.startswith("checkers/histories/etcd"):
-            etcd.append(checker)
+        elif checker.name.startswith(("checkers/linearizability/", "checkers/histories/")):
+            models.append(checker)
         elif checker.name != _SUMMARY_OF_ANOMALIES:
             general += checker.rules
     sections = {
         "## Any system\n": _rule_table(general),
         _ANOMALIES_INTRO: _anomaly_list(RULES),
         _TRANSACTIONS_INTRO: _anomaly_list(MEANINGS),
-        _ETCD_INTRO: _file_table(etcd),
+        _MODELS_INTRO: _file_table(models),
         _PAXOS_INTRO: _file_table(paxos),
     }
     return "\n".join([_INTRO, *(f"{intro}\n{table}" for intro, table in sections.items())])

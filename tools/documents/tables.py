@@ -4,6 +4,7 @@ In a hand-written page, ``fill`` replaces the text between ``<!-- table: NAME --
 """
 
 import re
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
@@ -137,12 +138,12 @@ def formats() -> str:
 
 
 def workloads() -> str:
-    rows = []
+    names_by_needs: dict[str, list[str]] = defaultdict(list)
     for name, workload in WORKLOADS.items():
         needs = ", ".join(f"`{method}`" for method in workload.needs)
-        model = workload.model and f"`{workload.model}`"
-        rows.append((f"`{name}`", needs, model, workload.about))
-    return markdown_table(("`--workload`", "needs", "model", "what the clients do"), rows)
+        names_by_needs[needs].append(f"`{name}`")
+    rows = ((needs, ", ".join(names)) for needs, names in names_by_needs.items())
+    return markdown_table(("your client has", "`--workload`"), rows)
 
 
 TABLES: dict[str, Callable[[], str]] = {

@@ -1,6 +1,7 @@
 """The causes of a black-box system's outages, from the faults, the leaders that were named, and the history.
 
 Nothing shows when an election begins, so the time from the loss of a leader to the next one is one phase, ``failover``.
+The cause is ``finding_leader`` while every request in flight was sent under an earlier leader, or to a node that was cut off.
 """
 
 from bisect import bisect_right

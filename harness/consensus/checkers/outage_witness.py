@@ -1,4 +1,8 @@
-"""The causes of a ``Consensus``'s outages that its promises and votes show. The others are those of any system."""
+"""The causes of a ``Consensus``'s outages that its promises and votes show. The others are those of any system.
+
+Once the leader is lost, the cluster is *noticing* until an acceptor promises another ballot. It is *electing* until a quorum
+has promised the ballot that goes on to choose a value, and *finding the leader* until that value is chosen.
+"""
 
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator

@@ -40,10 +40,15 @@ SECOND_THEN_POWER_CUT = f"second call, {THEN_POWER_CUT}"
 class State(StrEnum):
     OPEN = "open"
     PASSED = "passed"
+    """The fault struck, and all checks after it passed."""
     FAILED = "failed"
+    """A run broke a rule after the fault."""
     SUSPECT = "suspect"
+    """The run failed at another time, or an image failed like one that is already reported."""
     UNCHECKED = "unchecked"
+    """The checks proved nothing, as when the node was excused for staying down."""
     UNREACHED = "unreached"
+    """The fault missed its call."""
 
 
 class Entry(NamedTuple):

@@ -21,6 +21,8 @@ class NamedCell(msgspec.Struct, frozen=True):
 
 
 class TableSummary(msgspec.Struct, frozen=True):
+    """The fields from ``passed`` to ``open`` count the cells in each ``State`` of ``cells.py``."""
+
     steps: int
     cells: int
     filled: int
@@ -36,10 +38,15 @@ class TableSummary(msgspec.Struct, frozen=True):
     always_recovered: bool
     """Whether every strike, including those of pairs, was verified in a run that passed."""
     is_truncated: bool
+    """Whether some steps were left out, because the table had reached its size limit."""
     faults: list[str]
+    """The faults that are tried at the steps."""
     strikes: int
+    """How many single faults hit their step."""
     misses: int
+    """How many missed it."""
     pairs: int
+    """How many pairs of faults hit their steps. Pairs are tried only at an application's requests."""
     failed_cells: list[NamedCell]
     unchecked_cells: list[NamedCell]
     unreached_cells: list[NamedCell]
