@@ -1,5 +1,6 @@
 """What qualifies a verdict: refused calls, excuses and untried faults. Terminal, summary and page share this text."""
 
+import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple, Protocol
@@ -13,6 +14,8 @@ from nemesis.plan.clockless_steps import TIMED_RUNS
 from nemesis.wording.injected_faults import noun
 from reports.wording import count
 
+_LINK = re.compile(r"\[([^]]+)\]\([^)]+\)")
+"""In a rule, a Markdown link to a page of the manual."""
 VARIANT_WORDS = {
     "power/lost": "lost unsynced writes",
     "power/torn": "torn writes",
@@ -173,7 +176,7 @@ def faults_not_tried(outcome: Outcome) -> list[str]:
 def _rows(excuse: Excuse) -> Iterator[ExcuseRow]:
     """One row for each distinct incident, the rarest first; or else one for the whole rule."""
     rule = KNOWN.get(excuse.rule)
-    only_if = f"{rule.what}, if {rule.only_if}" if rule else ""
+    only_if = _LINK.sub(r"\1", f"{rule.what}, if {rule.only_if}") if rule else ""
     if not excuse.incidents:
         runs = "" if excuse.seed is None else f" in {count(excuse.runs, 'run')}"
         yield ExcuseRow(f"{excuse.count:,} ×{runs}", excuse.rule, _example(excuse), only_if)
