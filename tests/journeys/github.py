@@ -1,5 +1,6 @@
 """Runs the shell steps of a workflow for a pull request, in a checkout like the one that GitHub's runner makes."""
 
+import re
 import shlex
 import shutil
 import sys
@@ -9,7 +10,7 @@ from pathlib import Path
 
 import yaml
 
-from tests.journeys.installation import borrow_libraries, call
+from tests.journeys.installation import ROOT, borrow_libraries, call
 from tests.journeys.user import PATIENCE_S, hand_over
 
 WORKFLOW = ".github/workflows/gate.yml"
@@ -28,14 +29,20 @@ class Job:
     artifact: set[str] = field(default_factory=set)
 
 
+def _documented_workflow():
+    page = (ROOT / "docs/guides/ci.md").read_text(encoding="utf-8")
+    return re.search(r"```yaml\n(name: gate\n.*?)```", page, re.DOTALL)[1]
+
+
 class Project:
-    """Commits the user's repository, which must have the workflow, to `main`. A wheel stands in for the submodule."""
+    """Commits the user's repository to `main`, with the workflow of the manual. A wheel stands in for the submodule."""
 
     def __init__(self, user, wheel):
         self._user = user
         shutil.copy(wheel, user.folder)
         file = user.folder / WORKFLOW
-        file.write_text(file.read_text().replace("HARNESS: ./paxos-torture", f"HARNESS: ./{wheel.name}"))
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(_documented_workflow().replace("HARNESS: ./paxos-torture", f"HARNESS: ./{wheel.name}"))
         self._workflow = yaml.safe_load(file.read_text())
         user.run(f"rm -rf store bug && git checkout -qB main && git add . && {GIT} commit -qm 'Add the workflow'")
 

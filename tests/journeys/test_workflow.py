@@ -1,12 +1,11 @@
-"""The workflow for pull requests, as the tutorial has it."""
+"""The workflow for pull requests, as the manual has it."""
 
 import re
 
 import pytest
 
 from tests.harness.regression import standby
-from tests.journeys.github import WORKFLOW, Project
-from tests.journeys.tutorial import BLOCK, Tutorial
+from tests.journeys.github import Project
 
 SEARCH = "Search if only documents have changed"
 AGENT = "src/standby/__main__.py"
@@ -14,9 +13,6 @@ AGENT = "src/standby/__main__.py"
 
 @pytest.fixture
 def project(user, wheel, virtual_time):
-    (block,) = (one for one in BLOCK.finditer(Tutorial.read("your-paxos.md").text) if one["argument"] == WORKFLOW)
-    (user.folder / WORKFLOW).parent.mkdir(parents=True)
-    (user.folder / WORKFLOW).write_text(block["text"])
     standby.write(user.folder).unlink()
     (user.folder / AGENT).parent.mkdir(parents=True)
     (user.folder / "agent.py").rename(user.folder / AGENT)

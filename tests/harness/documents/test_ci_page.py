@@ -45,10 +45,6 @@ def test_linked_files_exist() -> None:
     assert [link for link in links if not (ROOT / "docs/guides" / link).exists()] == []
 
 
-def test_tutorial_has_the_workflow_for_pull_requests() -> None:
-    assert f"{FOR_PULL_REQUESTS}```\n" in (ROOT / "docs/tutorials/your-paxos.md").read_text(encoding="utf-8")
-
-
 @pytest.mark.skipif(not shutil.which("actionlint"), reason="actionlint is not installed")
 @pytest.mark.parametrize("workflow", [FOR_PULL_REQUESTS, NIGHTLY], ids=["pull requests", "nightly"])
 def test_actionlint_accepts_the_workflow(workflow: str) -> None:
