@@ -17,13 +17,13 @@ BUILD = ROOT / "build" / "site"
 SOURCES = ("README.md", "CHANGELOG.md", "CONTRIBUTING.md", "docs", "benchmarks/hunt")
 SETTINGS = "site.yml"
 _HEADING = re.compile(r"(?P<level>###?) (?P<title>.+)")
-_PAGE = re.compile(r"\| \[(?P<title>[^]]+)\]\((?P<path>[^)#]+\.md)\)")
+_PAGE = re.compile(r"[|*] \[(?P<title>[^]]+)\]\((?P<path>[^)#]+\.md)\)")
 
 Navigation = list[dict[str, "str | Navigation"]]
 
 
 def navigation(index: str) -> Navigation:
-    """A section for each heading of the index, with the pages that begin its table rows."""
+    """A section for each heading of the index, with the pages that begin its table rows or list items."""
     top: Navigation = [{"Overview": "README.md"}, {"All pages": "docs/README.md"}]
     section = top
     current = top

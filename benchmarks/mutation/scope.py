@@ -1,4 +1,7 @@
-"""Which functions are mutated. Whole files are listed with their exceptions, so that a new function is included."""
+"""Which functions are mutated. Whole files are listed with their exceptions, so that a new function is included.
+
+The backends' own code for the faults, such as the simulated disk, is in no area.
+"""
 
 import tomllib
 from collections.abc import Mapping

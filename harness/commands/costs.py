@@ -28,7 +28,8 @@ EXAMPLES = {
 def command(rounds: int, directory: Path, as_json: bool) -> int:
     """Measure how long the built-in Paxos takes for messages, commands, snapshots and syncs on this machine.
 
-    Copy the result into a plan as "costs", and the simulator charges these times; see docs/internals/paxos-design.md.
+    Copy the result into a plan as "costs", and the simulator charges these times. With `"costs": {}`, it charges built-in
+    ones. Such a plan cannot run on the backend lockstep.
     """
     counter = Counter("rounds", quiet=as_json)
     measured = measure(directory, rounds, lambda done: counter.show(done, rounds))

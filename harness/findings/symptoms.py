@@ -2,6 +2,10 @@
 
 A *symptom* is the part of a violation that stays the same from run to run. From strict to loose, two symptoms can be
 equal, *the same* (``is_same``: their rules may differ), or *similar* (``is_similar``: their anomalies too).
+
+The symptom of a crash is its message, the innermost cause of its exception, and the function that crashed. It has no line
+numbers, so that a finding survives edits, and has ``*`` for whatever varies. A random name that looks like an ordinary
+word is not recognized, so one such crash can give several findings.
 """
 
 import fnmatch

@@ -47,31 +47,32 @@ RULES = {
     ),
     "exit/io-error": Rule(
         "an exit or a panic",
-        "this process got an injected I/O error, and [names it or stops at that very error](#io-errors)",
+        "this process got an injected I/O error, and names it or stops at that very error. A process that takes up new "
+        "work first, and then fails for another reason, is not excused",
     ),
     "exit/damaged-disk": Rule(
         "an exit, a panic or a failed start",
-        "a fault has [damaged the node's current disk](#damaged-disks). If the process has worked since then, "
+        "a fault has damaged the node's current disk. If the process has worked since then, "
         "its last lines must also name the damage. A node that `replace` has accepted is not damaged",
     ),
     "exit/reordered-writes": Rule(
         "a failed start, and every later one",
-        "the start directly follows a power cut that [left writes out of order](../reference/disk.md#reordered-writes) on that "
+        "the start directly follows a power cut that [left writes out of order](disk.md#reordered-writes) on that "
         "node, and only a minority of the nodes is damaged. After a `wipe`, the node must start again",
     ),
     "exit/child-killed": Rule(
         "an exit or a panic",
-        "a fault that has [killed a child of this process](../reference/your-system.md#forked-processes) is still active, "
+        "a fault that has [killed a child of this process](your-system.md#forked-processes) is still active, "
         "and the system does not exclude `kill`",
     ),
     "exit/dependency": Rule(
         "an exit or a panic, after which the harness restarts the process",
-        "a fault has [hit a dependency or the connections to it](../reference/applications.md#restarts) within "
-        "`recovery_s`, and has [reached this process](#whether-a-fault-has-reached-a-process)",
+        "a fault has [hit a dependency or the connections to it](applications.md#restarts) within "
+        "`recovery_s`, and has reached this process",
     ),
     "exit/clean": Rule(
         "an exit with code 0, SIGTERM or SIGKILL before the final heal",
-        "a fault has [reached this process](#whether-a-fault-has-reached-a-process), that fault is active or ended "
+        "a fault has reached this process, that fault is active or ended "
         "within `recovery_s`, and no verification has passed since. An operator action on the node excuses the exit "
         "until `recovery_s` is over and a verification has passed. A removal excuses it until the removal is undone",
     ),
@@ -86,7 +87,7 @@ RULES = {
     "exit/failed-start": Rule(
         "an exit with an error code after a restart",
         "a fault has reached the start, or its message names an obstacle such as a port in use. The node has not yet read "
-        "or answered a client's request, and [a later start](#failed-starts) works",
+        "or answered a client's request, and a later start works",
     ),
     "exit/on-request": Rule(
         "an exit with an error code, or none within the grace period",
@@ -103,8 +104,7 @@ RULES = {
     ),
     "error/without-fault": Rule(
         "an error of the client while no fault is active",
-        "the [recovery](../reference/verdicts.md#recovery) "
-        "and the [old keys](../reference/verdicts.md#old-keys) are checked separately",
+        "the [recovery](verdicts.md#recovery) and the [old keys](verdicts.md#old-keys) are checked separately",
     ),
     "state/rollback-after-damage": Rule(
         "a decrease of a `never_decreases` number",
@@ -120,7 +120,7 @@ RULES = {
         is_warning=True,
     ),
     "state/learner-behind": Rule(
-        "a healthy learner that [stops logging values](../reference/checkers.md#agreement) before the final heal",
+        "a healthy learner that [stops logging values](checkers.md#agreement) before the final heal",
         "two learners were compared, and what it has logged agrees",
         is_warning=True,
     ),
@@ -130,13 +130,13 @@ RULES = {
         is_warning=True,
     ),
     UNLEARNED_INSTANCE: Rule(
-        "an instance that [no learner has printed](../reference/consensus.md#gaps), although later ones were learned",
+        "an instance that [no learner has printed](consensus.md#gaps), although later ones were learned",
         "the program also leaves out numbers without a fault, or the run does not show whether it does, "
         "or a crash may have cost the line",
         is_warning=True,
     ),
     SUSPICIOUS_STEP: Rule(
-        "an acceptor that [goes below its own promise or vote](../reference/consensus-search.md#suspicious-steps)",
+        "an acceptor that [goes below its own promise or vote](consensus-search.md#suspicious-steps)",
         "it casts no vote below a promise, and no other rule about votes is broken",
         is_warning=True,
     ),
@@ -144,27 +144,26 @@ RULES = {
         "10 s in which no write succeeds although a majority is healthy, "
         "or in which one healthy node serves nothing while two others serve",
         "a fault was active, "
-        "or the outage is [shorter than the recovery time](../reference/verdicts.md#quiet-periods). No verification fails",
+        "or the outage is [shorter than the recovery time](verdicts.md#quiet-periods). No verification fails",
         is_warning=True,
     ),
     "outage/stays-degraded": Rule(
-        "throughput or latency that [does not return](../reference/availability.md#return-to-the-earlier-service) "
-        "after a fault",
+        "throughput or latency that [does not return](availability.md#return-to-the-earlier-service) after a fault",
         "the system is not the built-in Paxos, so the harness does not know its capacity",
         is_warning=True,
     ),
     "outage/unusual-refusal": Rule(
         "a node that refuses the final reads with an error that its peers never gave",
-        "another node answers them, and the run does not show that [every node must serve](../reference/verdicts.md#recovery)",
+        "another node answers them, and the run does not show that [every node must serve](verdicts.md#recovery)",
         is_warning=True,
     ),
     "outage/refused-key": Rule(
-        "an [old key](../reference/verdicts.md#old-keys) of a specification that takes no more changes",
+        "an [old key](verdicts.md#old-keys) of a specification that takes no more changes",
         "the client only raises `Refused`, which may be the right answer in that key's state",
         is_warning=True,
     ),
     "outage/late": Rule(
-        "lagging reads that are [still wrong](../reference/verdicts.md#eventually) when the time for recovery ends",
+        "lagging reads that are [still wrong](verdicts.md#eventually) when the time for recovery ends",
         "their results keep advancing at about the earlier pace, and become right without a restart",
         is_warning=True,
     ),
@@ -179,7 +178,7 @@ RULES = {
     ),
     "outage/removed-node": Rule(
         "a node that serves nothing in a verification, or in the final reads",
-        "an action in [`removes_node`](../reference/workloads.md#operator-actions) has run on it, and has not been undone. "
+        "an action in [`removes_node`](workloads.md#operator-actions) has run on it, and has not been undone. "
         "Without that declaration, the action must have an undo, and the node must pass a verification after the undo",
     ),
     UNDECLARED_REMOVAL: Rule(
@@ -229,18 +228,18 @@ RULES = {
     ),
     "outage/refused-call": Rule(
         "an outage, or replicas that do not converge",
-        "the harness [refused a network call](#refused-calls), such as a raw socket, and no value was ever replicated",
+        "the harness refused a network call, such as a raw socket, and no value was ever replicated",
         is_inconclusive=True,
     ),
     UNCONFIRMED_IMAGE: Rule(
-        "a violation in a [crash test](../reference/campaigns.md#crash-tests)",
+        "a violation in a [crash test](campaigns.md#crash-tests)",
         "a full run with the same crash did not fail, in up to six tries. The whole campaign is then inconclusive",
         is_inconclusive=True,
         is_warning=True,
     ),
     WITHHELD: Rule(
         "a violation in a run whose record cannot be trusted",
-        "a pattern has [misread some lines](../reference/checkers.md#how-lines-are-read), the record is incomplete, or the "
+        "a pattern has [misread some lines](checkers.md#how-lines-are-read), the record is incomplete, or the "
         "run was aborted. The whole campaign is then inconclusive",
         is_inconclusive=True,
         is_warning=True,
@@ -254,14 +253,14 @@ RULES = {
         is_suspicious=True,
     ),
     UNCONFIRMED_GAP: Rule(
-        "a [gap](../reference/consensus.md#gaps) that the faults have left among the learned instances",
+        "a [gap](consensus.md#gaps) that the faults have left among the learned instances",
         "the program prints neither no-ops nor votes, so the gap may hold a no-op. The whole campaign is then inconclusive",
         is_inconclusive=True,
         is_warning=True,
         is_suspicious=True,
     ),
     STUCK_LEARNER: Rule(
-        "a healthy learner that [stops logging values](../reference/checkers.md#agreement) for longer than `recovery_s` "
+        "a healthy learner that [stops logging values](checkers.md#agreement) for longer than `recovery_s` "
         "without a fault, and until the end",
         "the system has no `digest`, so the learner may have caught up in silence. The whole campaign is then inconclusive",
         is_inconclusive=True,
@@ -269,13 +268,13 @@ RULES = {
         is_suspicious=True,
     ),
     "unchecked/changes": Rule(
-        "acknowledged changes that were [not read back](../reference/verdicts.md#coverage)",
+        "acknowledged changes that were [not read back](verdicts.md#coverage)",
         "their key got no final read, no query shows what their operation does, or they need too many reads",
         is_warning=True,
     ),
     ROLE_WITHOUT_STEPS: Rule(
         "a tested role of an application at which no fault was aimed",
-        "the campaign cannot make that role send a [request](../reference/applications.md#requests) or change a file",
+        "the campaign cannot make that role send a [request](applications.md#requests) or change a file",
         is_warning=True,
     ),
     "unchecked/invariant": Rule(
@@ -289,7 +288,7 @@ RULES = {
     ),
     STEP_IN_DOUBT: Rule(
         "a promise, a vote or a decision whose line seems to break a rule",
-        "a line [may be late, or a crash may have lost a step or its line](../reference/consensus.md#what-the-lines-can-show)",
+        "a line [may be late, or a crash may have lost a step or its line](consensus.md#what-the-lines-can-show)",
     ),
     "unknown/operation": Rule(
         "an operation that may or may not have taken effect",

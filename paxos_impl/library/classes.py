@@ -1,4 +1,8 @@
-"""The classes in an argument. MessagePack does not carry them, so only the parameter's annotation can bring them back."""
+"""The classes in an argument. MessagePack does not carry them, so only the parameter's annotation can bring them back.
+
+For a client without the machine's class, the leader checks that no argument loses its class. It takes a record whose class
+it does not know for a renamed one. A tuple or a set arrives in ``Any`` as a list.
+"""
 
 import enum
 from collections import Counter

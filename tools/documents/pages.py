@@ -21,11 +21,9 @@ PAGES: dict[str, Callable[[str], str]] = {
         read_rows(), State(read_rows(), read_lines(DOCS / "real-bugs.jsonl"))
     ),
     "schemas/plan.schema.json": lambda _: plan_schema.document(),
+    **dict.fromkeys(("reference/api.md", "reference/plan-format.md", "reference/episodes.md"), fill),
     **dict.fromkeys(
-        ("reference/api.md", "reference/plan-format.md", "reference/episodes.md", "internals/paxos-gate.md"), fill
-    ),
-    **dict.fromkeys(
-        ("reference/verdicts.md", "internals/excuses.md", "reference/histories.md", "reference/workloads.md"), fill
+        ("reference/verdicts.md", "reference/excuses.md", "reference/histories.md", "reference/workloads.md"), fill
     ),
 }
 """Maps each file name to a function that takes the page's current text and returns its new text."""

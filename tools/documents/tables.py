@@ -23,7 +23,7 @@ from nemesis.triggers import BLACK_BOX_EVENTS, WATCHABLE
 from nemesis.triggers.printed_steps import EVENTS as STEP_EVENTS
 from nemesis.triggers.printed_steps import STEP
 from nemesis.triggers.printed_steps import TARGETS as STEP_TARGETS
-from tools.documents import api, gate_costs
+from tools.documents import api
 from tools.documents.commands import EXIT_CODES
 from tools.documents.docstrings import field_descriptions
 
@@ -157,6 +157,5 @@ TABLES: dict[str, Callable[[], str]] = {
     "api": api.reference,
     "fields": fields,
     "formats": formats,
-    "gate costs": lambda: markdown_table(gate_costs.HEADINGS, gate_costs.rows()),
     "workloads": workloads,
 }

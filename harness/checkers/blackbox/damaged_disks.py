@@ -2,6 +2,10 @@
 
 Damage belongs to one disk. ``wipe`` gives the node a new one, which is as good as any other if the system's ``replace``
 has accepted it. Nothing here excuses wrong data. All times are on the record's clock.
+
+A node *works* once it serves a write, or its digest matches those of the others. After ``corrupt``, it may stop until its
+current process works, and later only if its last lines name the damage. After a ``wipe`` that ``replace`` has not repaired,
+it may stop until it works. So may a replaced node, once a majority has been damaged.
 """
 
 import math

@@ -46,7 +46,7 @@ A later version may take longer, or miss a bug.
 
 The strategies were tuned with these bugs in view. The harness also reads each bug's code: the {aimed} bugs in optional
 features get three quarters of their plans from
-[the strategy for that feature](../internals/planted-bugs.md#which-plans-a-bug-gets), which you
+the strategy for that feature, which you
 could not choose for an unknown bug. A few trials say little about a single bug, and bugs without a record have not been
 measured.
 

@@ -1,4 +1,7 @@
-"""Takes the stacks of the chosen lines, in further replays."""
+"""Takes the stacks of the chosen lines, in further replays.
+
+A stack is shown only if its replay has matched the run's system calls up to that point.
+"""
 
 from collections import defaultdict
 from collections.abc import Hashable, Iterator

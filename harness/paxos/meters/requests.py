@@ -8,49 +8,42 @@ COSTS_VARIABLE = "TORTURE_GATE_COSTS"
 """Names the directory in which real agents leave their costs."""
 
 SYNCS = "syncs per command"
+"""Syncs of files and of the directory."""
 WRITTEN = "bytes written per command"
 READ = "bytes read per command"
 MESSAGES = "messages per command"
+"""Those to clients count too."""
 SENT = "bytes sent per command"
 DELAYABLE = "sends without TCP_NODELAY per command"
+"""The sends that the kernel may hold back."""
 WORK = "work per command"
+"""The statements that ran; see ``harness/regression/work_counters.py``."""
 ALLOCATED = "bytes allocated per command"
+"""The most new memory that each step of a node holds at once."""
 PROCESSOR = "relative processor time"
+"""The nodes' time for each command, as a multiple of a fixed piece of work. It catches a long C call."""
 SLEEPS = "sleeps per command"
+"""Calls of ``time.sleep``."""
 MEMORY = "memory kept"
+"""The mean size of all that nodes, clients and modules can reach."""
 LEAK = "memory growth"
+"""For each attribute, how far its smallest size late in the run exceeds its largest size early in it."""
 GROWING = "growing collections"
+"""The number of collections that grow throughout the run."""
 DISK = "disk used"
+"""The mean size of all files."""
 OPEN_FILES = "open files"
+"""The nodes' file descriptors."""
 MEDIAN = "median latency"
+"""Latencies count from when an operation was due."""
 MEAN = "mean latency"
 LAG = "replica lag"
+"""The mean time since another replica applied the slot that this one needs next."""
 GAP = "longest wait for a success"
 RECOVERY = "wait after a fault"
+"""The mean time from a fault's end to the next success."""
 LOST = "operations lost"
-DEFINITIONS = {
-    SYNCS: "of files and of the directory",
-    WRITTEN: "to the disk",
-    READ: "from the disk",
-    MESSAGES: "including those to clients",
-    SENT: "the size of those messages",
-    DELAYABLE: "sends that the kernel may hold back",
-    WORK: "statements run; a turn of a comprehension counts as one, and so do four elements that `min` or the like visits",
-    ALLOCATED: "the most new memory that each step of a node holds at once",
-    PROCESSOR: "of the nodes for each command, as a multiple of a fixed piece of work; it catches a long C call",
-    SLEEPS: "calls of `time.sleep`",
-    MEMORY: "the mean size of all that nodes, clients and modules can reach",
-    LEAK: "for each attribute, how far its smallest size late in the run exceeds its largest size early in it",
-    GROWING: "the number of collections that grow throughout the run",
-    DISK: "the mean size of all files",
-    OPEN_FILES: "the nodes' file descriptors",
-    MEDIAN: "from when an operation was due",
-    MEAN: "from when an operation was due",
-    LAG: "the mean time since another replica applied the slot that this one needs next",
-    GAP: "between two successful operations",
-    RECOVERY: "the mean time from its end to the next success",
-    LOST: "the share that did not succeed",
-}
+"""The share that did not succeed."""
 
 KILL = "a node is down"
 RESTART = "a node restarts"

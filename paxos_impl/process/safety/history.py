@@ -2,6 +2,8 @@
 
 ``history`` has one entry per line, as JSON after its checksum. Damaged lines are skipped, because appends are not synced:
 they survive SIGKILL, but a power cut can lose the latest. That weakens the check of a replay, and loses no data.
+After a clean stop, results and state are recorded up to the node's last vote. After a kill, the state is recorded only at
+its last examination (``snapshots.py``). Exceptions are not compared.
 
 ``parting-snapshot`` holds the state at the last clean stop. Code with a higher version starts from it, so that it need
 not execute old commands. Other code ignores it, unless the node stopped before the snapshot of an upgrade was durable.

@@ -1,6 +1,7 @@
 """Finds the source files on which a class depends, from their import statements.
 
 Nothing is imported, and ``sys.modules`` is not consulted, so every process with these files finds the same ones.
+A module that is loaded by a computed name is therefore missed.
 """
 
 import ast

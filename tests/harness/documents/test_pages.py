@@ -60,7 +60,7 @@ def test_every_page_of_the_manual_is_in_the_navigation() -> None:
 
 
 def test_navigation_nests_the_pages_under_the_headings_of_the_index() -> None:
-    index = "## A\n| [One](one.md) | see [two](two.md) |\n## B\n### C\n| [Log](../CHANGELOG.md) | |\n"
+    index = "## A\n| [One](one.md) | see [two](two.md) |\n## B\n### C\n* [Log](../CHANGELOG.md)\n"
     assert site.navigation(index)[2:] == [{"A": [{"One": "docs/one.md"}]}, {"B": [{"C": [{"Log": "CHANGELOG.md"}]}]}]
 
 

@@ -25,10 +25,7 @@ It keeps the campaigns in `store/releases/`, and continues them after an interru
 
 A bug is *found* if a failed run has its symptom, and a retest of that run on the fixed release does not.
 The last column shows how much processor time the campaign had used when that run ended.
-If two bugs break the same rule, other evidence in the run tells them apart, such as a member that is behind after
-an interrupted compaction.
 A bug may also be found in another release than the listed one, if that release has it too. Each bug counts only once.
-To rank two searches, [compare them side by side](search.md#measuring-a-change).
 
 That retest is weak evidence: it has only two runs of a plan that is not shrunk, and the fixed release has many other fixes too.
 So a find is *unconfirmed*, and does not count, in two cases: the run could also show another bug with the same symptom, or
@@ -36,7 +33,7 @@ the fixed release failed in a retest.
 
 The column *written plan* says whether a plan that was written for the bug triggers it. If so, the harness has the
 necessary faults, and a miss is due to its search or its checks.
-`harness/devtools/known_bugs/releases/bugs/` has each bug's symptom, plan and evidence, or what prevents a plan.
+`harness/devtools/known_bugs/releases/bugs/` has each bug's defect, symptom, plan and evidence, or what prevents a plan.
 
 **These scores are not blind**: several of the search's scenarios are modelled on the bugs of the first table.
 Each release had one short campaign, and another seed finds other bugs.
@@ -130,9 +127,9 @@ def _bug_blocks(bugs: Sequence[Bug], all_sides: ScoresBySide) -> list[str]:
     for bug in bugs:
         versions = f"{releases[bug.buggy].version}, {releases[bug.fixed].version}"
         results = (_result(bug, _best_score(bug, side.values())) for side in sides.values())
-        rows.append((f"[{bug.id}]({bug.link})", versions, bug.defect, bug.triggered, *results))
+        rows.append((f"[{bug.id}]({bug.link})", versions, bug.triggered, *results))
     lines = [f"* The harness at {name} {totals(bugs, side.values())}." for name, side in sides.items()]
-    table = markdown_table(("bug", "buggy, fixed", "defect", "written plan", *sides), rows)
+    table = markdown_table(("bug", "buggy, fixed", "written plan", *sides), rows)
     return ["\n".join(lines) or "No score is recorded.", table]
 
 
