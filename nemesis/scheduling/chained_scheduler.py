@@ -143,9 +143,10 @@ class ChainedScheduler(Scheduler):
         own = {"leader"} if self._follows_leader else set()
         if self.restarts_halted_nodes:
             own.add(halted_nodes.EVENT)
+        awaited = super().watched_kinds | self._end_triggers.watched_kinds
         if self.stages is not None and not self.stages.are_over:
-            own.add(STEP)
-        return (super().watched_kinds | self._end_triggers.watched_kinds | own) - {FAILOVER, SERVED}
+            own |= self.stages.watched_kinds(awaited)
+        return (awaited | own) - {FAILOVER, SERVED}
 
     def next_time_ns(self) -> int | None:
         times = [self._due.next_time_ns(), self._windows.next_time_ns()]

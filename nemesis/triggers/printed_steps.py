@@ -5,6 +5,8 @@ from typing import NamedTuple, Protocol, runtime_checkable
 
 STEP = "step:"
 """The prefix of the events and targets below. Alone, it is the event by which a backend says that it has new steps."""
+EACH = STEP + "each-"
+"""With a kind of step: watch this to have the nodes stopped at each such step. See ``PrintedStepHost``."""
 RIVAL = "rival-"
 
 # The kinds of step. The first three are the names of a system file's patterns.
@@ -91,7 +93,12 @@ class PrintedStep(NamedTuple):
 
 @runtime_checkable
 class PrintedStepHost(Protocol):
-    """A backend that can stop all nodes at a printed step."""
+    """A backend that can stop all nodes at a printed step.
+
+    A stop is costly. While ``STEP`` is watched, the backend must stop only at a reply, at an instance's first learner,
+    at a learner that does not go on with its next instance, and at the kinds of step that are watched with ``EACH``.
+    It may report the other steps later, but before any other event.
+    """
 
     def follow_steps(self, patterns: Mapping[str, str]) -> None:
         """``patterns``: a kind of step -> its regular expression. Call this before the nodes start."""
@@ -112,6 +119,12 @@ def in_words(event: str) -> str:
 
 def words_of(target: str) -> list[str]:
     return target.removeprefix(STEP).split(",")
+
+
+def stops_for(event: str) -> set[str]:
+    """What must be watched beside ``STEP``, so that the event is seen at once."""
+    kind = LEARNED if event == STEP + NEXT_LEARNER else pattern_for(event)
+    return {EACH + kind} if kind else set()
 
 
 def pattern_for(event: str) -> str:

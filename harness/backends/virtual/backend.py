@@ -65,10 +65,11 @@ from nemesis.faults.messages import CLIENTS
 from nemesis.plan import MILLISECOND, SECOND, Plan, members
 from nemesis.processes import Tree
 from nemesis.triggers import event_of
-from nemesis.triggers.printed_steps import PrintedStep
+from nemesis.triggers.printed_steps import ACCEPTED, EACH, LEARNED, PROMISED, STEP, PrintedStep
 from nemesis.triggers.sites import operation_of
 
 GRID_NS = 50 * MILLISECOND
+_EACH_STEP = frozenset(EACH + kind for kind in (PROMISED, ACCEPTED, LEARNED))
 Result = TypeVar("Result")
 
 
@@ -284,9 +285,11 @@ class VirtualBackend:
         reply = self._tracer.reply
         self._tracer_ns = reply.now_ns
         self._calls_answered += 1
-        self._printed_steps += reply.steps
+        if reply.steps:
+            self._printed_steps += reply.steps
+            self._report(reply.steps[-1].party.node, STEP)
         for node, kind in reply.events:
-            if kind != PROCESS_ENDED:
+            if kind not in (PROCESS_ENDED, STEP):
                 self._add_event(node, kind)
         for node, event in reply.logged:
             if self._logged_leader.observe(node, self._controls[node].incarnations, event):
@@ -403,7 +406,10 @@ class VirtualBackend:
             if self.now_ns() >= stop_ns:
                 self._freeze()
             until_ns = min(until_ns, self.started_ns + stop_ns)
-        result = run(until_ns, self._watched)
+        watched = self._watched
+        if self._printed_steps and STEP in watched:  # they came during a wait, and are reported with the next step
+            watched |= _EACH_STEP
+        result = run(until_ns, watched)
         if self._tracer_ns >= next_poll_ns:
             self._poll_clients()
         return result

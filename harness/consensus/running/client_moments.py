@@ -7,7 +7,7 @@ from harness.record.rows import FaultEvent
 from harness.runs.run import Run
 from nemesis.faults import Trait, has_trait
 from nemesis.scheduling.episodes.ballots import Ballots
-from nemesis.triggers.printed_steps import LEARNED, PROMISE_QUORUM, QUORUM, PrintedStep
+from nemesis.triggers.printed_steps import ACCEPTED, LEARNED, PROMISE_QUORUM, PROMISED, QUORUM, PrintedStep
 
 
 class ClientMoments:
@@ -36,6 +36,10 @@ class ClientMoments:
             self._send(Moment.RESTARTED, node)
         elif not self._absences[node]:
             self._send(Moment.RETURNED, node)
+
+    def urgent_steps(self) -> tuple[str, ...]:
+        """A vote can show a takeover only while a node is away."""
+        return (PROMISED, ACCEPTED) if any(self._absences.values()) else (PROMISED,)
 
     def follow_step(self, step: PrintedStep, events: list[str], ballots: Ballots) -> None:
         if step.kind == LEARNED and step.instance.isdecimal() and self._may_skip:

@@ -39,6 +39,7 @@ class ProcedureWithClients(BlackBoxProcedure):
         self._log.begin_watching()
         if stages := self._run.scheduler.stages:
             stages.on_step = self._moments.follow_step
+            stages.urgent_steps = self._moments.urgent_steps
             self._run.fault_listeners.append(self._moments.follow_fault)
 
     def _quorums(self) -> list[tuple[list[str], int]]:

@@ -31,7 +31,7 @@ from nemesis.scheduling.episodes.ballots import Ballots, Declared
 from nemesis.scheduling.episodes.targets import Past, StepTargets
 from nemesis.targets.child_processes import CHILD
 from nemesis.triggers import Triggers, event_of, parse_trigger, printed_steps
-from nemesis.triggers.printed_steps import PROCESSES, RIVAL, STEP, Party, PrintedStep, PrintedStepHost, is_step
+from nemesis.triggers.printed_steps import EACH, PROCESSES, RIVAL, STEP, Party, PrintedStep, PrintedStepHost, is_step
 
 NEWER_INSTANCES = 3
 """An episode is given up when so many have been learned since its latest stage fired."""
@@ -75,6 +75,7 @@ class Stages:
         self._episodes = deque(_episodes_of(plan))
         """The current one, and those after it."""
         self._ballots = Ballots(declared)
+        self._has_learner_roles = bool(declared.learner_roles)
         self._targets = StepTargets(declared, self._ballots, plan.seed)
         self._away: dict[int, list[Party]] = {}
         self._postponed: dict[tuple[str, str, str], list[str]] = {}
@@ -85,12 +86,21 @@ class Stages:
         """It gets a fault whose trigger must be armed after its ``wait_ns``."""
         self.on_step: Callable[[PrintedStep, list[str], Ballots], None] = lambda step, events, ballots: None
         """It gets every step, with the events that it is in any instance."""
+        self.urgent_steps: Callable[[], Collection[str]] = lambda: ()
+        """The kinds of step that ``on_step`` must now get at once. See ``PrintedStepHost``."""
         self.on_skipped: Callable[[int, str], None] = lambda index, why: None
         """It gets a fault that will never begin, and what became of its trigger."""
 
     @property
     def are_over(self) -> bool:
         return not self._episodes
+
+    def watched_kinds(self, events: Collection[str]) -> set[str]:
+        """What the backend must watch while triggers wait for these events."""
+        kinds = set(self.urgent_steps())
+        if self._has_learner_roles:  # the backend would take the line of another role for the first learner's
+            kinds.add(printed_steps.LEARNED)
+        return {STEP, *(EACH + kind for kind in kinds)}.union(*map(printed_steps.stops_for, events))
 
     def unreached(self) -> set[int]:
         """The faults of the episodes after the current one."""

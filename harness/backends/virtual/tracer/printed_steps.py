@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Mapping
+from operator import itemgetter
 
 from harness.backends.virtual.kernel.scheduler import Scheduler
 from harness.backends.virtual.network.arrivals import Arrivals
@@ -9,9 +10,10 @@ from harness.record.line_matches import matches_from
 from harness.record.log_lines import searchable_lines
 from harness.record.pattern_search import first_match
 from harness.record.step_fields import StepReader
-from nemesis.triggers.printed_steps import OF_MESSAGES, REPLIED, STEP, Party, PrintedStep
+from nemesis.triggers.printed_steps import EACH, LEARNED, OF_MESSAGES, REPLIED, STEP, Party, PrintedStep
 
 _REPLIES = [STEP + event for event in OF_MESSAGES]
+_LONGEST_NUMBER = 100
 
 
 class StepFinder:
@@ -20,16 +22,22 @@ class StepFinder:
         self._arrivals = arrivals
         self._readers = {kind: StepReader(re.compile(pattern)) for kind, pattern in patterns.items()}
         self._steps: list[PrintedStep] = []
+        self._decisions: set[tuple[str, str]] = set()
+        """The instance and ballot of each."""
+        self._last_learned: dict[int, str] = {}
+        """Node -> instance."""
         arrivals.on_reply = self._on_reply
 
     def read(self, node: int, lines: bytes) -> None:
         thread = self._scheduler.thread_in_call()
         party = self._arrivals.party(node, thread.process.pid if thread else 0)
         for line in searchable_lines(lines):
-            firsts = ((kind, first_match(reader.pattern, line)) for kind, reader in self._readers.items())
-            found = [(kind, match) for kind, first in firsts if first for match in matches_from(first)]
-            for kind, match in sorted(found, key=lambda one: one[1].start()):
-                fields = self._readers[kind].fields(match)
+            found = []
+            for kind, reader in self._readers.items():
+                if first := first_match(reader.pattern, line):
+                    found += [(match.start(), kind, reader.fields(match)) for match in matches_from(first)]
+            found.sort(key=itemgetter(0))
+            for _, kind, fields in found:
                 self._add(PrintedStep(kind, party, self._arrivals.senders(party), *fields))
 
     def take(self) -> tuple[PrintedStep, ...]:
@@ -43,4 +51,20 @@ class StepFinder:
 
     def _add(self, step: PrintedStep) -> None:
         self._steps.append(step)
-        self._scheduler.report(step.party.node, STEP)
+        is_news = self._note_decision(step) if step.kind == LEARNED else step.kind == REPLIED
+        if is_news or EACH + step.kind in self._scheduler.watched:
+            self._scheduler.report(step.party.node, STEP)
+
+    def _note_decision(self, step: PrintedStep) -> bool:
+        """Returns whether it may be the instance's first, or its learner may have skipped instances."""
+        decision = (step.instance, step.ballot)
+        is_first = not step.instance or decision not in self._decisions
+        self._decisions.add(decision)
+        previous = self._last_learned.get(step.party.node, "")
+        self._last_learned[step.party.node] = step.instance
+        return is_first or not _is_next(previous, step.instance)
+
+
+def _is_next(previous: str, instance: str) -> bool:
+    is_number = previous.isdecimal() and len(previous) <= _LONGEST_NUMBER
+    return is_number and instance == str(int(previous) + 1)

@@ -28,7 +28,7 @@ def test_scheduler_and_checks_read_the_same_steps(pattern, printed, tmp_path):
     (tmp_path / "logs" / "n1.1.log").write_bytes(b"    1.000000 " + printed)
     record = ConsensusRecord(Declaration({"n1": ""}, learned="", accepted=pattern), Logs(tmp_path), tmp_path, 0)
     checked = [(step.instance, step.ballot, step.value) for step in record.steps("accepted")]
-    finder = StepFinder(Mock(), Mock(), {"accepted": pattern})
+    finder = StepFinder(Mock(watched=frozenset()), Mock(), {"accepted": pattern})
     finder.read(0, printed)
     assert checked
     assert [(step.instance, step.ballot, step.value) for step in finder.take()] == checked
