@@ -3,8 +3,9 @@
 A handler returns None to let the kernel execute the call. ``UNLOGGED`` does the same, but the call then takes no
 virtual time and stays out of the call log. ``table.py`` describes handlers.
 
-So the kernel reports ready descriptors and signals, and the tracer reports only timeouts. A *mask* is the set of
-signals that are blocked during the wait.
+So the kernel reports ready descriptors and signals, and the tracer reports timeouts. The tracer also answers most
+selects that have a timeout, because the kernel would subtract real time from it. A *mask* is the set of signals that
+are blocked during the wait.
 """
 
 import errno
@@ -19,7 +20,7 @@ from harness.backends.virtual.kernel.descriptors import Result
 from harness.backends.virtual.kernel.epoll import Epoll
 from harness.backends.virtual.kernel.seccomp import When
 from harness.backends.virtual.kernel.tracee import Thread, Waiting, signed
-from harness.backends.virtual.kernel.waiting import BAD_DESCRIPTOR, READY, TIMED_OUT, until_ready
+from harness.backends.virtual.kernel.waiting import BAD_DESCRIPTOR, READY, TIMED_OUT, selected_now, until_ready
 from harness.backends.virtual.kernel.x86_64 import NUMBERS
 from harness.backends.virtual.network.tcp import TcpSocket
 from harness.backends.virtual.network.tcp_segments import OPEN
@@ -153,7 +154,21 @@ def select_(thread: Thread, count: int, reads: int, writes: int, errors: int, ti
         thread.write_ns(timeout, timeout_ns - (thread.machine.monotonic() - began_ns), unit_ns)
     if timed_out:
         return 0
-    return _without_real_time(thread, timeout) if timeout else None
+    if not timeout:
+        return None
+    # A ptrace stop also lets the thread take a pending signal of its process.
+    ready = {} if thread.process.signals_sent else selected_now(thread, wanted)
+    return _write_sets(thread, sets, size, ready) if ready else _without_real_time(thread, timeout)
+
+
+def _write_sets(thread: Thread, sets: list[tuple[int, int]], size: int, ready: dict[int, int]) -> int:
+    """``sets``: the address and the poll event of each. Returns the number of their members."""
+    members = 0
+    for address, event in sets:
+        bits = sum(1 << fd for fd, events in ready.items() if events & event)
+        thread.write(address, bits.to_bytes(size, "little"))
+        members += bits.bit_count()
+    return members
 
 
 def polled_descriptors(thread: Thread, first: int, second: int, *_: int) -> dict[int, int]:

@@ -138,13 +138,29 @@ def until_events(
             scheduler.unwatch_descriptor(own_fd)
 
 
-def _selects(wanted: int, events: int) -> bool:
-    """Whether select(2) would report a descriptor that has these poll events."""
+def selected_now(thread: Thread, wanted: Mapping[int, int]) -> dict[int, int]:
+    """Descriptor -> the events for which select(2) would report it. Empty if one of them has been closed."""
+    fds = {thread.process.borrow(fd): fd for fd in wanted}
+    own_fds = [own_fd for own_fd in fds if own_fd >= 0]
+    poll = select.poll()
+    for own_fd in own_fds:
+        poll.register(own_fd, wanted[fds[own_fd]])
+    polled = poll.poll(0)
+    for own_fd in own_fds:
+        os.close(own_fd)
+    if len(own_fds) < len(wanted):
+        return {}
+    selected = ((fds[own_fd], _selects(wanted[fds[own_fd]], events)) for own_fd, events in polled)
+    return {fd: events for fd, events in selected if events}
+
+
+def _selects(wanted: int, events: int) -> int:
+    """Those of the wanted events that select(2) would report for a descriptor that has these poll events."""
     if events & select.POLLERR:
         events |= select.POLLIN | select.POLLOUT
     if events & select.POLLHUP:
         events |= select.POLLIN
-    return bool(wanted & events)
+    return wanted & events
 
 
 def retry_in_kernel(thread: Thread, timeout_ns: int | None = None, on_timeout: int = -errno.EAGAIN) -> Waiting:

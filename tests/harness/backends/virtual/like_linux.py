@@ -324,6 +324,20 @@ def like_linux_user_timeout_when_the_peer_does_not_read():
     assert error_of(client.sendall, bytes(30_000_000)) == errno.ETIMEDOUT
 
 
+def like_linux_select_reports_only_what_is_ready():
+    (client, server), (reading, writing), (ended, ending) = connected(), os.pipe(), os.pipe()
+    os.close(ending)
+    client.send(b"x")
+    high = os.dup2(readable(server).fileno(), 200)
+    asked = [client, server, reading, ended, high], [server, writing], [server, ended]
+    assert select.select(*asked, HANG_S) == ([server, ended, high], [server, writing], [])
+    both = [ctypes.c_uint64(1 << server.fileno()) for _ in range(2)]
+    timeout = (ctypes.c_long * 2)(HANG_S, 0)
+    assert libc.select(server.fileno() + 1, *map(ctypes.byref, both), None, timeout) == 2
+    os.close(reading)
+    assert select.select([writing], [writing], [writing], HANG_S) == ([writing], [writing], [])
+
+
 def like_linux_calls_that_never_wait():
     (client, _server), (reading, writing) = connected(), os.pipe()
     assert os.read(client.fileno(), 0) == os.read(reading, 0) == b"" and os.readv(reading, [bytearray()]) == 0
