@@ -6,14 +6,13 @@ last field may be only the beginning of what the program meant to print.
 
 import re
 from collections.abc import Callable, Collection
-from typing import NamedTuple
 
 from harness.checkers.blackbox.facts import FINISHED_NOTE, node_of
 from harness.checkers.case import Case
 from harness.checkers.recording import shortened
 from harness.record.excuses import Excuse
 from harness.record.line_matches import swallows_another
-from harness.record.log_lines import LogLine, Logs
+from harness.record.log_lines import LogLine, Logs, Printed
 from harness.record.printed_text import captured
 from harness.record.rows import FaultEvent
 from nemesis.faults import Trait, has_trait
@@ -30,22 +29,14 @@ _SPACE = re.compile(r"[ \t]")
 LineTest = Callable[[LogLine], bool]
 
 
-class Printed(NamedTuple):
-    """One match of a pattern."""
-
-    line: LogLine
-    match: re.Match[str]
-    open_group: str = ""
-    """In a cut line: the name of the group that may be incomplete."""
-
-
 def printed_steps(logs: Logs, pattern: re.Pattern[str], is_whole: LineTest) -> list[Printed]:
     """Every match, ordered by time. ``is_whole`` says whether a line without a newline is complete."""
-    steps = [Printed(line, match) for line, match in logs.search_all(pattern)]
-    cut = logs.search_cut(pattern)
-    for position, (line, match) in enumerate(cut, 1):
-        is_last = position == len(cut) or cut[position][0] is not line
-        steps.append(Printed(line, match, _open_group(match) if is_last and not is_whole(line) else ""))
+    steps = logs.steps(pattern)
+    cut = logs.cut_steps(pattern)
+    for position, step in enumerate(cut, 1):
+        is_last = position == len(cut) or cut[position].line is not step.line
+        is_open = is_last and not is_whole(step.line)
+        steps.append(step._replace(open_group=_open_group(step.match)) if is_open else step)
     return sorted(steps, key=lambda step: step.line.time_ns) if cut else steps
 
 

@@ -8,7 +8,8 @@ import struct
 from enum import IntEnum
 from itertools import starmap
 from pathlib import Path
-from typing import NamedTuple
+
+import msgspec
 
 FILE = Path("trace", "activity.bin")
 ROW = struct.Struct("<qiiiB")
@@ -46,7 +47,7 @@ class Act(IntEnum):
     """It has ended in any other way. The end of the run kills all processes."""
 
 
-class Activity(NamedTuple):
+class Activity(msgspec.Struct, frozen=True, gc=False):
     time_ns: int
     """On the record's clock."""
     node: int

@@ -28,6 +28,8 @@ def matches_from(first: re.Match[str]) -> list[re.Match[str]]:
     A pattern without a keyword, such as ``(?P<value>\d+)``, also fits the remark in ``1000007 (took 12 ms)``. Its later
     matches therefore count only if the rest of the line is a list of them, as in ``1000007, 1000008``.
     """
+    if first.string[first.end() :] in ("", "\n"):
+        return [first]
     later = [match for match in all_matches(first.re, first.string, first.end()) if match[0].strip()]
     if not later:
         return [first]

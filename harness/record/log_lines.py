@@ -8,11 +8,13 @@ the others.
 
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from functools import cached_property
 from operator import attrgetter
 from pathlib import Path
-from typing import NamedTuple
+from typing import Generic, NamedTuple, TypeVar
 
 import msgspec
 
@@ -20,6 +22,7 @@ from harness.record.line_authors import UNKNOWN, read_authors
 from harness.record.line_matches import allowing_padding, count_matches, matches_from
 from harness.record.pattern_search import first_match
 from harness.record.printed_text import decoded, searchable, shown, without_unfinished_end
+from harness.record.step_fields import StepFields, StepReader
 from harness.record.unmasked_logs import unmasked
 from harness.stored.logs import migrated_start_up
 from harness.text.ansi import without_ansi
@@ -65,6 +68,39 @@ class LogLine(msgspec.Struct, frozen=True, gc=False):
 
 _Row = tuple[str, str, int]
 """(stamp, decoded text with its newline, pid). A line that was cut off has no newline."""
+_Hit = tuple[LogLine, re.Match[str]]
+_Item = TypeVar("_Item")
+_Result = TypeVar("_Result")
+
+
+class Printed(NamedTuple):
+    """One match of a pattern."""
+
+    line: LogLine
+    match: re.Match[str]
+    fields: StepFields
+    open_group: str = ""
+    """In a cut line: the name of the group that may be incomplete."""
+
+
+class _Results(NamedTuple, Generic[_Result]):
+    """What has been derived from the first items of a list that only grows."""
+
+    items: int
+    results: list[_Result]
+
+
+def _up_to_date(
+    known: dict[re.Pattern[str], _Results[_Result]],
+    pattern: re.Pattern[str],
+    items: list[_Item],
+    derive: Callable[[re.Pattern[str], list[_Item]], Iterable[_Result]],
+) -> list[_Result]:
+    done, results = known.get(pattern, (0, []))
+    if done < len(items):
+        results = [*results, *derive(pattern, items[done:])]
+        known[pattern] = _Results(len(items), results)
+    return results
 
 
 class LogFile:
@@ -76,26 +112,51 @@ class LogFile:
         self.incarnation = incarnation
         self._path = path
         self._offset_ns = offset_ns
-        self._hits: dict[re.Pattern[str], list[tuple[LogLine, re.Match[str]]]] = {}
+        self._known_length = 0
+        self._known_rows: list[_Row] = []
+        """Those in the first ``_known_length`` characters."""
+        self._hits: dict[re.Pattern[str], _Results[_Hit]] = {}
+        self._steps: dict[re.Pattern[str], _Results[Printed]] = {}
         self._near_misses: dict[re.Pattern[str], LogLine | None] = {}
         text = decoded(path.read_bytes()).replace("\r\n", "\n")
         self._decoded = without_ansi(text)
         self.text = shown(self._decoded)
 
+    def continuing(self, earlier: "LogFile") -> "LogFile":
+        """The file, with all that ``earlier`` has found in it, if it has at most grown by more lines since."""
+        if self._offset_ns != earlier._offset_ns or not self._decoded.startswith(earlier._decoded):
+            return self
+        added = self._decoded[len(earlier._decoded) :]
+        if not added:
+            return earlier
+        if earlier._decoded.endswith("\n") and LOAD_BEGINS not in added and LEFT_OUT not in self._decoded:
+            self._known_length = len(earlier._decoded)
+            self._known_rows = earlier._printed_rows
+            self._hits = dict(earlier._hits)
+            self._steps = dict(earlier._steps)
+        return self
+
+    @cached_property
+    def _printed_rows(self) -> list[_Row]:
+        unread = self._decoded[self._known_length :]
+        stamped: list[tuple[str, str]] = []
+        for part in unread.split(f"\n{LEFT_OUT}\n"):
+            stamped += _LINE.findall(part)
+        if any(mark in unread for mark in (*_INVISIBLE, NO_NEWLINE)):
+            stamped = [(stamp, _trimmed(text)) for stamp, text in stamped]
+        known = len(self._known_rows)
+        pids = read_authors(self._path, known + len(stamped))[known:]
+        return self._known_rows + [(stamp, text, pid) for (stamp, text), pid in zip(stamped, pids, strict=True)]
+
     @cached_property
     def _rows(self) -> list[_Row]:
-        stamped: list[tuple[str, str]] = []
-        for part in self._decoded.split(f"\n{LEFT_OUT}\n"):
-            stamped += _LINE.findall(part)
-        if any(mark in self._decoded for mark in (*_INVISIBLE, NO_NEWLINE)):
-            stamped = [(stamp, _trimmed(text)) for stamp, text in stamped]
-        pids = read_authors(self._path, len(stamped))
-        rows = [(stamp, text, pid) for (stamp, text), pid in zip(stamped, pids, strict=True)]
+        """Without ``LOAD_BEGINS``."""
+        rows = self._printed_rows
         marker = f"{LOAD_BEGINS}\n"
         if marker not in self.text:
             return rows
-        load_begins = next((position for position, (_, text) in enumerate(stamped) if text == marker), 0)
-        under_load = [(stamp, text, pid) for stamp, text, pid in rows[load_begins:] if text != marker]
+        load_begins = next((position for position, (_, text, _) in enumerate(rows) if text == marker), 0)
+        under_load = [row for row in rows[load_begins:] if row[1] != marker]
         return migrated_start_up(rows[:load_begins]) + under_load
 
     def _line(self, stamp: str, text: str, pid: int) -> LogLine:
@@ -125,13 +186,15 @@ class LogFile:
 
     def search(self, pattern: re.Pattern[str]) -> Iterator[tuple[LogLine, re.Match[str]]]:
         """The complete lines in which the pattern occurs. The pattern may match the line's trailing newline."""
-        if pattern not in self._hits:
-            self._hits[pattern] = list(self._search(pattern))
-        return iter(self._hits[pattern])
+        return iter(_up_to_date(self._hits, pattern, self._rows, self._search))
 
-    def _search(self, pattern: re.Pattern[str]) -> Iterator[tuple[LogLine, re.Match[str]]]:
+    def steps(self, pattern: re.Pattern[str]) -> list[Printed]:
+        """Like ``search``, but a line appears once for each of its matches."""
+        return _up_to_date(self._steps, pattern, list(self.search(pattern)), steps_in)
+
+    def _search(self, pattern: re.Pattern[str], rows: list[_Row]) -> Iterator[_Hit]:
         has_stray_bytes = self.text is not self._decoded
-        for stamp, text, pid in self._rows:
+        for stamp, text, pid in rows:
             match = first_match(pattern, searchable(text) if has_stray_bytes else text)
             if match and text[-1:] == "\n" and ABRIDGED not in text:
                 yield self._line(stamp, text, pid), match
@@ -154,11 +217,18 @@ class LogFile:
 
     def _find_near_misses(self, pattern: re.Pattern[str]) -> Iterator[LogLine]:
         tolerant = allowing_padding(pattern)
+        matched = {match.string for _, match in self.search(pattern)}
         for stamp, text, pid in self._rows:
             line = searchable(text)
             would_match = count_matches(tolerant, line.replace("\0", "")) if text[-1:] == "\n" else 0
-            if would_match and would_match > count_matches(pattern, line):
+            surely_matches = 1 if line in matched else 0
+            if would_match > surely_matches and would_match > count_matches(pattern, line):
                 yield self._line(stamp, text, pid)
+
+
+def steps_in(pattern: re.Pattern[str], hits: Iterable[_Hit]) -> list[Printed]:
+    reader = StepReader(pattern)
+    return [Printed(line, match, reader.fields(match)) for line, first in hits for match in matches_from(first)]
 
 
 def searchable_lines(printed: bytes) -> list[str]:
@@ -173,31 +243,37 @@ def _trimmed(text: str) -> str:
     return f"{line}\n" if is_whole else line
 
 
-class _Version(NamedTuple):
-    """A ``LogFile`` is the same as long as these are."""
+_READ_FILES: ContextVar[dict[Path, LogFile] | None] = ContextVar("read_files", default=None)
 
-    path: Path
-    size: int
-    modified_ns: int
-    offset_ns: int
+
+@contextmanager
+def reading_logs_once() -> Iterator[None]:
+    """Within this block, ``Logs`` parses and searches only the lines that an earlier ``Logs`` has not."""
+    token = _READ_FILES.set({})
+    try:
+        yield
+    finally:
+        _READ_FILES.reset(token)
+
+
+def _read(path: Path, source: str, incarnation: int, offset_ns: int) -> LogFile:
+    file = LogFile(path, source, incarnation, offset_ns)
+    known = _READ_FILES.get()
+    if known is None:
+        return file
+    if path in known:
+        file = file.continuing(known[path])
+    known[path] = file
+    return file
 
 
 class Logs:
-    """The output of all nodes of a run. ``offset_ns`` is added to every stamp.
+    """The output of all nodes of a run. ``offset_ns`` is added to every stamp."""
 
-    ``earlier`` was read from the same run while it went on. Its files that have not changed since are not parsed again.
-    """
-
-    def __init__(self, directory: Path, offset_ns: int = 0, earlier: "Logs | None" = None) -> None:
+    def __init__(self, directory: Path, offset_ns: int = 0) -> None:
         named = ((path, _FILE_NAME.fullmatch(path.name)) for path in (directory / "logs").glob("*.log"))
         files = sorted((name["source"], int(name["incarnation"]), unmasked(path)) for path, name in named if name)
-        known = earlier._by_version if earlier else {}
-        self._by_version: dict[_Version, LogFile] = {}
-        for source, incarnation, path in files:
-            status = path.stat()
-            version = _Version(path, status.st_size, status.st_mtime_ns, offset_ns)
-            self._by_version[version] = known.get(version) or LogFile(path, source, incarnation, offset_ns)
-        self.files = list(self._by_version.values())
+        self.files = [_read(path, source, incarnation, offset_ns) for source, incarnation, path in files]
 
     @cached_property
     def lines(self) -> list[LogLine]:
@@ -209,14 +285,13 @@ class Logs:
         hits = [hit for file in self.files for hit in file.search(compiled)]
         return sorted(hits, key=lambda hit: hit[0].time_ns)
 
-    def search_all(self, pattern: str | re.Pattern[str]) -> list[tuple[LogLine, re.Match[str]]]:
+    def steps(self, pattern: re.Pattern[str]) -> list[Printed]:
         """Like ``search``, but a line appears once for each of its matches."""
-        return [(line, match) for line, first in self.search(pattern) for match in matches_from(first)]
+        return sorted((step for file in self.files for step in file.steps(pattern)), key=attrgetter("line.time_ns"))
 
-    def search_cut(self, pattern: re.Pattern[str]) -> list[tuple[LogLine, re.Match[str]]]:
-        """Like ``search_all``, for the lines without a newline, which may have been cut short."""
-        hits = (hit for file in self.files for hit in file.search_cut(pattern))
-        return [(line, match) for line, first in hits for match in matches_from(first)]
+    def cut_steps(self, pattern: re.Pattern[str]) -> list[Printed]:
+        """Like ``steps``, for the lines without a newline, which may have been cut short."""
+        return steps_in(pattern, (hit for file in self.files for hit in file.search_cut(pattern)))
 
     def unreadable(self, pattern: str | re.Pattern[str]) -> int:
         """In how many places ``search`` may have missed a match: overlong lines, and the middles of truncated logs."""

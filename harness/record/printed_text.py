@@ -52,18 +52,29 @@ def searchable(text: str) -> str:
 
 def captured(match: re.Match[str], names: list[str]) -> str:
     """The text of these groups, joined by spaces. Two captures are equal only if their bytes are, apart from padding."""
-    line = match.string.original if isinstance(match.string, _WithLetters) else match.string
-    text = " ".join([line[match.start(name) : match.end(name)] for name in names]).strip(PADDING)
-    return shown(text.replace("\\x{", "\\x{5c}x{"))
+    if not names:
+        return ""
+    line = match.string
+    if isinstance(line, _WithLetters):
+        text = " ".join([line.original[match.start(name) : match.end(name)] for name in names])
+    elif len(names) == 1:
+        text = match[names[0]] or ""
+    else:
+        text = " ".join([match[name] or "" for name in names])
+    text = text.strip(PADDING).replace("\\x{", "\\x{5c}x{")
+    return text if text.isascii() else shown(text)
 
 
 def captured_numbers(match: re.Match[str], names: list[str]) -> str:
     """Like ``captured``, but a group that is a number has its plain form: ``03`` and ``0x3`` are ``3``."""
+    if len(names) == 1:
+        return _plain_number(captured(match, names)).strip()
     return " ".join([_plain_number(captured(match, [name])) for name in names]).strip()
 
 
 def _plain_number(text: str) -> str:
-    if len(text) > _LONGEST_NUMBER:
+    is_plain = text.isdigit() and text[0] != "0"
+    if is_plain or len(text) > _LONGEST_NUMBER:
         return text
     if decimal := _DECIMAL.fullmatch(text):
         return str(int(decimal[1] + decimal[2].replace(",", "")))

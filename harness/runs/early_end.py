@@ -12,7 +12,6 @@ from pathlib import Path
 from harness.checkers.blackbox import assertions, consistency, crashes, log_agreement, stalled_majority
 from harness.checkers.case import Case
 from harness.checkers.registry import guarded
-from harness.record.log_lines import Logs
 from harness.record.results import CheckResult, Violation
 from harness.record.rows import RecordedRun
 from nemesis.plan import Plan
@@ -36,7 +35,6 @@ class _Check:
 class EarlyChecks:
     def __init__(self, directory: Path) -> None:
         self._directory = directory
-        self._logs: Logs | None = None
         self._checks = [
             _Check(crashes.check, OFTEN),
             _Check(assertions.check, OFTEN),
@@ -54,17 +52,12 @@ class EarlyChecks:
         if not due:
             return None
         case = _so_far(self._directory, plan)
-        guarded("", "", self._reuse_logs, case)
         for check in due:
             check.due_ns = int(now_ns * check.growth)
             result = guarded("", "", check.function, case)  # an error is reported when the whole record is checked
             if result is not None and result.violations:
                 return result.violations[0]
         return None
-
-    def _reuse_logs(self, case: Case) -> None:
-        """Most log files belong to processes that have ended, and need not be parsed again."""
-        self._logs = case.logs = case.read_logs(self._logs)
 
 
 def have_diverged(directory: Path, plan: Plan) -> bool:

@@ -13,6 +13,7 @@ from pathlib import Path
 import msgspec
 
 from harness.errors import Disturbed, UserError
+from harness.record.log_lines import reading_logs_once
 from harness.record.results import Results
 from harness.runs import run
 from harness.runs.checking import check_run, index_store, render
@@ -38,6 +39,7 @@ class Execution(msgspec.Struct, frozen=True):
     """What interfered with the run, if it has no result for that reason, although it was repeated."""
 
 
+@reading_logs_once()
 def execute(
     plan: Plan,
     store: Path,

@@ -35,7 +35,6 @@ from harness.checkers.blackbox.logged_values import (
 from harness.checkers.blackbox.state_digests import MAX_VALUE_LENGTH, compare_digests
 from harness.checkers.case import MAX_VIOLATIONS, Case, conclude
 from harness.checkers.printed_steps import (
-    Printed,
     cut_line_excuse,
     printed_steps,
     stops_short,
@@ -48,7 +47,7 @@ from harness.checkers.recording import Recording, shortened
 from harness.checkers.withholding import withholding_excuse
 from harness.record.excuses import RULES, STUCK_LEARNER, Excuse, in_one_run, notable
 from harness.record.line_matches import swallows_another
-from harness.record.log_lines import LONGEST_WHOLE_LINE, LogLine
+from harness.record.log_lines import LONGEST_WHOLE_LINE, LogLine, Printed
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.systems.loading.declared import groups
 from harness.text.lists import joined
@@ -221,7 +220,7 @@ class _Check:
         keys, values = (groups(re.compile(pattern), field) for field in ("key", "value"))
         if keys and not any(learned.first):  # no key was captured
             return []
-        doubtful = {line for line, match, _ in steps if swallows_another(match) or stops_short(match, values)}
+        doubtful = {step.line for step in steps if swallows_another(step.match) or stops_short(step.match, values)}
         sides = {key: (learned.first[key].evidence, other.evidence) for key, other in learned.conflicts.items()}
         certain = [key for key, lines in sides.items() if doubtful.isdisjoint(lines)]
         if not certain and (ambiguity := why_ambiguous(f"the pattern {name!r}", steps)):

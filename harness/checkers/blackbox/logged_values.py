@@ -5,8 +5,8 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from harness.checkers.learned_values import LearnedValues
-from harness.checkers.printed_steps import Printed, is_confirmed, must_differ
-from harness.record.log_lines import LogLine, Logs
+from harness.checkers.printed_steps import is_confirmed, must_differ
+from harness.record.log_lines import LogLine, Logs, Printed
 from harness.record.printed_text import captured, captured_numbers
 from harness.systems.loading.declared import groups
 
@@ -32,7 +32,7 @@ class Claim(NamedTuple):
 def claims(logs: Logs, pattern: str) -> list[Claim]:
     """Every match of one pattern in the nodes' complete lines, ordered by time."""
     compiled = re.compile(pattern)
-    return claims_of([Printed(line, match) for line, match in logs.search_all(compiled)], compiled)
+    return claims_of(logs.steps(compiled), compiled)
 
 
 def claims_of(steps: list[Printed], pattern: re.Pattern[str]) -> list[Claim]:
@@ -41,7 +41,7 @@ def claims_of(steps: list[Printed], pattern: re.Pattern[str]) -> list[Claim]:
     agents = [AGENT] if AGENT in pattern.groupindex else []
     return [
         Claim(line, captured_numbers(match, keys), captured(match, values) if values else None, captured(match, agents))
-        for line, match, _ in steps
+        for line, match, *_ in steps
     ]
 
 

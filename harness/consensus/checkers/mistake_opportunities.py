@@ -317,7 +317,9 @@ def _late_requests(instance: _Instance, binding_votes: _Index) -> Iterator[_Oppo
             continue
         for acceptor in instance.electorate.acceptors:
             promises = instance.promises.by_acceptor[acceptor]
-            if promises.first_above_ns(ballot) == math.inf:
+            own_vote = instance.voted.get(ballot, {}).get(acceptor)
+            asked_until_ns = own_vote.time_ns if own_vote else math.inf
+            if promises.first_above_ns(ballot) >= asked_until_ns:
                 continue
             for arrived_ns in _request_arrivals_ns(instance, ballot, acceptor):
                 yield from _at_acceptor(instance, ballot, promises, binding_votes.by_acceptor[acceptor], arrived_ns)

@@ -79,9 +79,8 @@ def _has_certain_conflict(record: ConsensusRecord) -> bool:
     if not values.conflicts or not record.has_numbered_instances:
         return False
     names = record.group_names("learned", "value")
-    doubtful = {
-        line for line, match, _ in record.printed("learned") if swallows_another(match) or stops_short(match, names)
-    }
+    steps = record.printed("learned")
+    doubtful = {step.line for step in steps if swallows_another(step.match) or stops_short(step.match, names)}
     sides = (
         (values.first[instance].evidence.line, other.evidence.line) for instance, other in values.conflicts.items()
     )

@@ -17,12 +17,11 @@ from harness.consensus.checkers.printed_record import ConsensusRecord, Step, rec
 from harness.consensus.checkers.reached_states import reached_states
 from harness.consensus.checkers.replaced_files import count_replaced_files
 from harness.consensus.checkers.skips import count_skips
-from harness.consensus.checkers.step_order.best_evidence import uncertainty_in
+from harness.consensus.checkers.step_order.best_evidence import timelines_of, uncertainty_in
 from harness.consensus.checkers.suspicious_steps import descents_in
 from harness.consensus.checkers.vote_requests import VoteRequests
 from harness.consensus.system import NOTE
 from harness.record import situations
-from harness.record.activity import Act, read_activity
 from harness.record.arrivals import Arrivals, read_transmissions
 from harness.record.periods import Period
 from harness.record.rows import NO_NODE
@@ -110,17 +109,15 @@ class _Election:
             return arrived_ns < self._case.ended_ns - self._case.started_ns
         if not self._rests_ns:
             return arrived_ns < crash_ns
-        return any(arrived_ns <= time_ns <= crash_ns for time_ns in self._rests_ns.get(self._acceptors[acceptor], ()))
+        rests_ns = self._rests_ns.get(self._acceptors[acceptor], [])
+        return bisect_left(rests_ns, arrived_ns) < bisect_right(rests_ns, crash_ns)
 
     @cached_property
     def _rests_ns(self) -> dict[str, list[int]]:
         """Node -> each time at which it became idle."""
-        nodes = list(self._record.declared.roles)
-        rests_ns = defaultdict(list)
-        for row in read_activity(self._case.run.directory):
-            if row.act == Act.NODE_REST:
-                rests_ns[nodes[row.node]].append(row.time_ns - self._case.started_ns)
-        return rests_ns
+        timelines = timelines_of(self._case)
+        rests_ns = {node: timelines.rests_ns(number) for number, node in enumerate(self._record.declared.roles)}
+        return {node: times_ns for node, times_ns in rests_ns.items() if times_ns}
 
 
 # -- from promises and votes

@@ -9,7 +9,7 @@ import math
 import re
 from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping, Sequence
-from functools import cached_property
+from functools import cache, cached_property, partial
 from typing import NamedTuple
 
 from harness.consensus.checkers.printed_record import Step
@@ -51,7 +51,8 @@ class VoteRequests:
         """``proposers``: ballot -> its node, as far as that is known."""
         self._arrivals = arrivals
         self._proposers = proposers
-        self._items_of = items_of
+        self._spellings_of = cache(partial(_spellings, items_of))
+        self._requests: dict[Step, Transmission | None] = {}
         asked = [vote for vote in votes if self._was_asked(vote)]
         # A Raft votes for an older entry again, although the request has only newer ones.
         firsts = list({(vote.instance, vote.value): vote for vote in reversed(asked)}.values())
@@ -115,9 +116,12 @@ class VoteRequests:
         return self._proposers.get(vote.ballot, vote.line.node) != vote.line.node
 
     def _request_of(self, vote: Step) -> Transmission | None:
-        received = self._arrivals.received(vote.line.node, vote.time_ns, BACKLOG)
-        from_proposer = (one for one in received if one.source == self._proposers[vote.ballot])
-        return next((one for one in from_proposer if self._has_value(one, vote)), None)
+        if vote not in self._requests:
+            received = self._arrivals.received(vote.line.node, vote.time_ns, BACKLOG)
+            proposer = self._proposers[vote.ballot]
+            fitting = (one for one in received if one.source == proposer and self._has_value(one, vote))
+            self._requests[vote] = next(fitting, None)
+        return self._requests[vote]
 
     def _sent_with_own(self, vote: Step, phase: Phase2, node: str) -> Transmission | None:
         """The request that a proposer has sent to the node when it cast its own vote."""
@@ -128,10 +132,14 @@ class VoteRequests:
         return min(known, key=lambda one: abs(one.sent_ns - vote.time_ns), default=None)
 
     def _has_value(self, transmission: Transmission, vote: Step) -> bool:
-        """Go's JSON has bytes in base64."""
-        first_item, *_ = self._items_of(vote.value) or [vote.value]
-        in_base64 = base64.b64encode(first_item.encode(errors="replace")).decode()
-        return bool(first_item) and any(_contains(transmission.preview, text) for text in (first_item, in_base64))
+        plain, in_base64 = self._spellings_of(vote.value)
+        return bool(plain) and (_contains(transmission.preview, plain) or _contains(transmission.preview, in_base64))
+
+
+def _spellings(items_of: Callable[[str], list[str]], value: str) -> tuple[str, str]:
+    """The value's first item as it is, and in base64, in which Go's JSON has bytes."""
+    first_item, *_ = items_of(value) or [value]
+    return first_item, base64.b64encode(first_item.encode(errors="replace")).decode()
 
 
 def _content(transmission: Transmission) -> _Content:
@@ -162,4 +170,10 @@ def _is_same_text(one: Transmission, other: Transmission) -> bool:
 
 def _contains(preview: str, value: str) -> bool:
     """A number does not count as a part of a longer one."""
-    return value in preview and re.search(rf"(?<!\d){re.escape(value)}(?!\d)", preview) is not None
+    start = preview.find(value)
+    while start >= 0:
+        end = start + len(value)
+        if not (preview[:start][-1:].isdecimal() or preview[end : end + 1].isdecimal()):
+            return True
+        start = preview.find(value, start + 1)
+    return False

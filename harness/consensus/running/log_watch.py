@@ -21,7 +21,6 @@ from harness.consensus.trial import pace
 from harness.errors import UserError
 from harness.ipc import procfs
 from harness.plugins.registry import plugin_for, plugin_of
-from harness.record.log_lines import Logs
 from harness.record.rows import RecordedRun
 from harness.runs.lifecycle import Lifecycle, validate_system
 from harness.runs.run import Run
@@ -76,7 +75,6 @@ class LogWatch:
         self._polled_grid = 0
         self._has_noted_tcp = False
         self._calls_before_load = 0
-        self._logs: Logs | None = None
         self.has_debts = False
         """Whether a learner still lacked something when the wait for it ended."""
 
@@ -241,9 +239,7 @@ class LogWatch:
         return not is_waiting and all(map(liveness.is_overdue, debts))
 
     def case(self) -> Case:
-        case = Case(RecordedRun(self._run.directory), self._run.plan)
-        self._logs = case.logs = case.read_logs(self._logs)
-        return case
+        return Case(RecordedRun(self._run.directory), self._run.plan)
 
     def note_redirected_output(self) -> None:
         redirected = {name: self._backend.redirected_output(name) for name in self._run.names if self._run.on_track}

@@ -15,6 +15,7 @@ from harness.checkers.blackbox import assertions, consistency, crashes, eventual
 from harness.checkers.case import Case
 from harness.checkers.registry import entries, run_all
 from harness.checkers.verdict import check_since
+from harness.record.log_lines import reading_logs_once
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import RecordedRun, RowWriter
 from harness.record.store import environment, write_environment, write_plan
@@ -120,6 +121,7 @@ def run_from_image(found: Found, variant: Variant, record: Record, directory: Pa
         return _run_and_check(found, variant, record, directory)
 
 
+@reading_logs_once()
 def _run_and_check(found: Found, variant: Variant, record: Record, directory: Path) -> tuple[list[CheckResult], int]:
     plan = replace(reseeded_plan(found.moment, variant), duration_ns=found.moment.time_ns + LEAST_NS)
     plan = replace(plan, virtual=replace(plan.virtual, split_share=0.0, socket_buffer_bytes=0))

@@ -135,9 +135,11 @@ class Timelines:
         """By the number of the node."""
         self._processes: dict[int, Process] = {}
         self._threads: dict[int, Thread] = {}
+        self._print_times_ns: dict[Process, list[float]] = {}
         self._idle_times: dict[Process | Life, IdleTimes] = {}
-        for moment, (_, node, pid, tid, act) in enumerate(rows):
-            process = self._processes.get(pid) or self._add_process(node, pid, moment)
+        for moment, row in enumerate(rows):
+            act, tid = row.act, row.thread
+            process = self._processes.get(row.pid) or self._add_process(row.node, row.pid, moment)
             process.moments[act].append(moment)
             process.life.moments[act].append(moment)
             if tid:
@@ -173,6 +175,11 @@ class Timelines:
             return math.inf
         return self._rows[moment].time_ns - self._started_ns - ROUNDING_NS
 
+    def rests_ns(self, node: int) -> list[int]:
+        """The exact times at which the node became idle."""
+        rests = (moment for life in self.lives.get(node, ()) for moment in life.moments[Act.NODE_REST])
+        return [self._rows[moment].time_ns - self._started_ns for moment in rests]
+
     def idle_times(self, timeline: Process | Life) -> IdleTimes:
         if timeline not in self._idle_times:
             self._idle_times[timeline] = IdleTimes(self, timeline)
@@ -187,7 +194,9 @@ class Timelines:
         if process is None:
             return None
         prints = process.moments[Act.PRINT]
-        position = bisect_right(prints, float(line.time_ns), key=self.time_ns)
+        if process not in self._print_times_ns:
+            self._print_times_ns[process] = list(map(self.time_ns, prints))
+        position = bisect_right(self._print_times_ns[process], line.time_ns)
         return prints[position - 1] if position else None
 
     def restart_after(self, process: Process) -> int:

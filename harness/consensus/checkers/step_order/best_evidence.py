@@ -13,11 +13,15 @@ from harness.record.activity import read_activity
 _TIMELINES: WeakKeyDictionary[Case, Timelines] = WeakKeyDictionary()
 
 
-def uncertainty_in(case: Case, agents: dict[str, str], steps: list[Step]) -> Uncertainty:
-    """``agents``: agent -> node, for all of one kind, such as the acceptors. ``steps``: all that they have printed."""
+def timelines_of(case: Case) -> Timelines:
     if case not in _TIMELINES:
         _TIMELINES[case] = Timelines(read_activity(case.run.directory), case.started_ns)
-    timelines = _TIMELINES[case]
+    return _TIMELINES[case]
+
+
+def uncertainty_in(case: Case, agents: dict[str, str], steps: list[Step]) -> Uncertainty:
+    """``agents``: agent -> node, for all of one kind, such as the acceptors. ``steps``: all that they have printed."""
+    timelines = timelines_of(case)
     moments = {step: moment for step in steps if (moment := timelines.moment_of(step.line)) is not None}
     if not timelines.is_complete or len(moments) < len(set(steps)):
         return MarginUncertainty(case, agents, steps)
