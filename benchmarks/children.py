@@ -34,7 +34,7 @@ class Children:
                 if pipe is not None:
                     pipe.close()
 
-    def start(self, arguments: list[str], log: Path, **options: Any) -> subprocess.Popen[str]:
+    def start(self, arguments: list[str], log: Path, cwd: Path = ROOT, **options: Any) -> subprocess.Popen[str]:
         """Start a process in a new process group, with its standard error appended to ``log``."""
         parent = os.getpid()
         with log.open("a") as errors:
@@ -42,7 +42,7 @@ class Children:
                 arguments,
                 stderr=errors,
                 text=True,
-                cwd=ROOT,
+                cwd=cwd,
                 start_new_session=True,
                 preexec_fn=lambda: die_with_parent(parent),
                 **options,

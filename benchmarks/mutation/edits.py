@@ -46,12 +46,15 @@ class Mutant:
         return "".join(difflib.unified_diff(before, after, f"a/{self.path}", f"b/{self.path}"))
 
 
-def mutants_of(path: str, source: str) -> Iterator[Mutant]:
-    for name, function in functions_in(ast.parse(source)):
+def mutants_of(path: str, source: str, off_by_one: bool = False) -> Iterator[Mutant]:
+    """``off_by_one`` also adds 1 to each use of a counter, and subtracts 1 from it."""
+    module = ast.parse(source)
+    counters = _counters(module) if off_by_one else set()
+    for name, function in functions_in(module):
         seen: Counter[str] = Counter()
         for statement, node in _nodes_in(function, function):
             lines = range(statement.lineno, (statement.end_lineno or statement.lineno) + 1)
-            for old, new in _edits(node):
+            for old, new in (*_edits(node), *_shifts(node, counters)):
                 edit = f"{ast.unparse(old)} => {ast.unparse(new)}"
                 seen[edit] += 1
                 if seen[edit] > 1:
@@ -96,6 +99,31 @@ def _edits(node: ast.AST) -> Iterator[tuple[Node, Node]]:
     if isinstance(node, ast.expr):
         for variant in _variants(node):
             yield node, variant
+
+
+def _counters(module: ast.Module) -> set[str]:
+    """The variables and attributes that the module compares by order, or uses in a sum. Constants are left out."""
+    operands: list[ast.expr] = []
+    for node in ast.walk(module):
+        match node:
+            case ast.Compare(left, [ast.Lt() | ast.LtE() | ast.Gt() | ast.GtE(), *_], others):
+                operands += [left, *others]
+            case ast.BinOp(left, ast.Add() | ast.Sub(), right):
+                operands += [left, right]
+    return {name for name in map(_name_read, operands) if name and not name.isupper()}
+
+
+def _name_read(node: ast.AST) -> str:
+    match node:
+        case ast.Name(name, ast.Load()) | ast.Attribute(_, name, ast.Load()):
+            return name
+    return ""
+
+
+def _shifts(node: ast.AST, counters: set[str]) -> Iterator[tuple[Node, Node]]:
+    if isinstance(node, ast.expr) and _name_read(node) in counters:
+        yield node, ast.BinOp(node, ast.Add(), ast.Constant(1))
+        yield node, ast.BinOp(node, ast.Sub(), ast.Constant(1))
 
 
 def _conditions(node: ast.AST) -> list[ast.expr]:

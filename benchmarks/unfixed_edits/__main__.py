@@ -13,7 +13,7 @@ import click
 
 import harness
 from benchmarks.children import ROOT
-from benchmarks.own_paxos.__main__ import search
+from benchmarks.own_paxos.searches import search
 from benchmarks.unfixed_edits.edits import SUBJECTS, Subject, timing_edits
 from harness.api.listener import Listener
 from harness.record.results import read_results

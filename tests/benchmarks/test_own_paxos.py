@@ -8,8 +8,9 @@ import sys
 import pytest
 from click.testing import CliRunner
 
-from benchmarks.own_paxos.__main__ import Searched, main
+from benchmarks.own_paxos.__main__ import main
 from benchmarks.own_paxos.catalogue import GROUPS
+from benchmarks.own_paxos.searches import Searched
 from harness.backends.probe.abilities import why_no_virtual_time
 from nemesis.plan import SECOND
 
@@ -47,13 +48,13 @@ def test_search_finds_a_leader_that_never_repeats_a_request(tmp_path):
 def test_searches_run_side_by_side_and_each_result_has_its_own_name(monkeypatch):
     both_have_begun = multiprocessing.get_context("fork").Barrier(2)
 
-    def search(options, store, budget_s):
+    def search(options, store, budget_s, torture):
         both_have_begun.wait(timeout=60)
         return Searched([{"rule": "vote/x" if "coroutines" in store.name else ""}], budget_s)
 
     subjects = [GROUPS["coroutines"][0], GROUPS["leader"][0]]
     monkeypatch.setitem(GROUPS, "leader", subjects)
-    monkeypatch.setattr("benchmarks.own_paxos.__main__.search", search)
+    monkeypatch.setattr("benchmarks.own_paxos.searches.search", search)
     result = CliRunner().invoke(main, ["leader", "--seed=0", "--jobs=2", "--floor=2"])
     found, missed, total, *_ = result.output.splitlines()
     assert (found.split()[0], "vote/x" in found) == (subjects[0].name, True)
