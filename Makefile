@@ -44,6 +44,8 @@ SIMULATE = $(BIN)/torture simulate --jobs $(JOBS) --seed "$$(date +%s)"
 SPECIAL ?= $(word $(shell echo $$(($$(date +%s) / 86400 % 4 + 1))),sizes combined-features large-values short)
 SOAK ?= 5m
 OWN_PAXOS = $(BIN)/python -m benchmarks.own_paxos --jobs $(JOBS) --seed "$$(date +%s)"
+YARDSTICK = $(BIN)/python -m benchmarks.yardstick
+TODAY := $(shell date -u +%Y%m%d)
 MUTATION = $(BIN)/python -m benchmarks.mutation run
 RANDOM_EDITS = --sample 100 --seed "$$(date +%s)" --budget 10
 SCORES := store/nightly/real-bugs.jsonl
@@ -52,7 +54,7 @@ RELEASES = $(BIN)/torture matrix --systems --releases --budget 120 --state $(SCO
 SOUND_RELEASES := etcd-3.5.30,redis-8.8.0,nats-2.15.1
 # The Patroni of Debian 12 can lose writes (benchmarks/hunt/without-reproducer.md), and the newest refuses short timeouts.
 PATRONI := patroni[etcd3]==3.0.4
-NIGHTLY_PARTS := own-paxos own-paxos-correct paxos paxos-special planted-bugs mutation tests accidents guides library search
+NIGHTLY_PARTS := own-paxos own-paxos-correct yardstick paxos paxos-special planted-bugs mutation tests accidents guides library search
 # These depend on the releases of other projects.
 WEEKLY_PARTS := starts replays requests deployments oldest newest toolchains hunt etcd real-bugs tables \
 	applications buggy-releases newest-releases
@@ -186,6 +188,11 @@ nightly-own-paxos:
 nightly-own-paxos-correct:
 	@$(OWN_PAXOS) correct
 	@$(OWN_PAXOS) correct --queued-lines --budget 100
+
+nightly-yardstick:
+	@$(YARDSTICK) check
+	@[ -f store/nightly/draw-$(TODAY)/draw.json ] || $(YARDSTICK) draw store/nightly/draw-$(TODAY) --mutants 16 --seed $(TODAY)
+	@$(YARDSTICK) score store/nightly/draw-$(TODAY) --seed $(TODAY) --jobs $(JOBS) --floor 6
 
 nightly-paxos:
 	@$(SIMULATE) --runs 5000

@@ -15,7 +15,7 @@ jobs:
       fail-fast: false
       matrix:
         part:
-          [own-paxos, own-paxos-correct, paxos, paxos-special, planted-bugs, mutation,
+          [own-paxos, own-paxos-correct, yardstick, paxos, paxos-special, planted-bugs, mutation,
            tests, accidents, guides, library, search]
     runs-on: ubuntu-24.04
     timeout-minutes: 200 # a part is stopped after three hours

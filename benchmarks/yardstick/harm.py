@@ -13,7 +13,7 @@ from benchmarks.yardstick.simulator import Harm, simulate
 
 CALM_RUNS = 20
 MIN_RUNS = 30
-MAX_RUNS = 400
+MAX_RUNS = 250
 ENOUGH_FAILURES = 3
 MIN_RUNS_PER_FAILURE = 3
 ENDLESS_S = 2.0

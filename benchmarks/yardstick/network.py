@@ -23,6 +23,8 @@ class Connection:
 
 @dataclass
 class Link:
+    latency_s: float
+    """Without a fault it is constant, so that even UDP keeps the order."""
     cut_until_s: float = 0.0
     slow_until_s: float = 0.0
     delay_s: float = 0.0
@@ -36,7 +38,7 @@ class Network(ABC):
 
     def __init__(self, random: Random) -> None:
         self.random = random
-        self.links: defaultdict[tuple[int, int], Link] = defaultdict(Link)
+        self.links: defaultdict[tuple[int, int], Link] = defaultdict(lambda: Link(LATENCY_S * random.random()))
 
     @abstractmethod
     def arrivals(self, link: Link, now_s: float) -> list[float]:
@@ -47,8 +49,7 @@ class Network(ABC):
         """The node has crashed, or starts again."""
 
     def _delay_s(self, link: Link, now_s: float) -> float:
-        longest_s = link.delay_s if now_s < link.slow_until_s else LATENCY_S
-        return longest_s * self.random.random()
+        return link.delay_s * self.random.random() if now_s < link.slow_until_s else link.latency_s
 
     def _strikes(self, link: Link, now_s: float) -> bool:
         return now_s < link.lossy_until_s and self.random.random() < self.LOSS

@@ -37,8 +37,8 @@ def _load(cluster: Cluster, with_faults: bool) -> None:
     random = cluster.random
     faults = random.sample(FAULTS, random.randint(1, len(FAULTS)))
     faults_per_s = random.choice((1, 2, 5)) if with_faults else 0
-    events_per_s = faults_per_s + random.choice((3, 10, 30))
-    end_s = random.uniform(2, 7)
+    events_per_s = faults_per_s + random.choice((5, 15, 30))
+    end_s = random.uniform(5, 11)
     while cluster.now_s < end_s:
         cluster.run_for(random.expovariate(events_per_s))
         if random.random() < faults_per_s / events_per_s:
@@ -90,7 +90,7 @@ def _cut(cluster: Cluster, duration_s: float) -> None:
 def _delay(cluster: Cluster, duration_s: float) -> None:
     for link in _some_links(cluster):
         link.slow_until_s = cluster.now_s + duration_s
-        link.delay_s = cluster.random.choice((0.05, 0.3, 1.5))
+        link.delay_s = cluster.random.choice((0.005, 0.05, 0.3, 1.5))
 
 
 def _lose(cluster: Cluster, duration_s: float) -> None:

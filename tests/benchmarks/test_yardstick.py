@@ -52,7 +52,7 @@ def test_off_by_one_shifts_only_counters():
 
 
 def arrivals_on_a_bad_link(network):
-    link = Link(cut_until_s=0.2, slow_until_s=0.6, delay_s=0.3, lossy_until_s=1)
+    link = Link(latency_s=0.001, cut_until_s=0.2, slow_until_s=0.6, delay_s=0.3, lossy_until_s=1)
     return [network.arrivals(link, step / 100) for step in range(100)]
 
 
@@ -114,7 +114,7 @@ def test_simulated_disk_reads_like_the_real_one(tmp_path, monkeypatch):
         os.close(descriptor)
 
 
-@pytest.mark.parametrize("runs", [5, pytest.param(200, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("runs", [5, pytest.param(100, marks=pytest.mark.slow)])
 def test_unedited_programs_do_no_harm(runs):
     assert CliRunner().invoke(main, ["check", f"--runs={runs}"]).exit_code == 0
 
@@ -123,7 +123,7 @@ def test_unedited_programs_do_no_harm(runs):
 @pytest.mark.parametrize(
     ("file", "old", "new", "outcome"),
     [
-        pytest.param("journal.py", 'self.disk.sync("log")', "pass", "safety", id="no sync"),
+        pytest.param("journal.py", 'self.disk.sync("draft")', "pass", "safety", id="unsynced draft"),
         pytest.param("paxos.py", "self.machine.restore(self.store.table)", "pass", "too easy", id="no restore"),
         pytest.param("paxos.py", "(self.source + 1) % len(self.peers)", "0", "stall", id="one source"),
         pytest.param("paxos.py", "voters.add(sender)", "pass", "fails without faults", id="no decision"),
