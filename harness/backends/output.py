@@ -22,6 +22,7 @@ from itertools import accumulate
 from pathlib import Path
 
 from harness.backends.needed_lines import NeededLines
+from harness.backends.output_limit import IN_REAL_TIME, OutputLimit
 from harness.record.line_authors import UNKNOWN, note_author, read_authors, write_authors
 from harness.record.log_lines import (
     ABRIDGED,
@@ -298,6 +299,9 @@ class NodeOutput(OutputLog):
         patterns: Sequence[str] = (),
     ) -> None:
         super().__init__(path, log_events, started_ns, lambda: time.monotonic_ns(), decimals, patterns)
+        self.on_excess: Callable[[], None] | None = None
+        """Called once, if the program prints more than ``IN_REAL_TIME`` allows."""
+        self._limit = OutputLimit(IN_REAL_TIME)
         self._fds = [read_fd] if isinstance(read_fd, int) else list(read_fd)
         self._readable = select.epoll()
         for fd in self._fds:
@@ -306,6 +310,12 @@ class NodeOutput(OutputLog):
 
     def fileno(self) -> int:
         return self._readable.fileno()
+
+    def take(self, data: bytes, stream: Hashable = 0, pid: int = UNKNOWN) -> list[str]:
+        if self.on_excess and self._limit.is_exceeded_by(data, time.monotonic()):
+            self.on_excess()
+            self.on_excess = None
+        return super().take(data, stream, pid)
 
     def read(self) -> list[str] | None:
         """Append the available output, and return its events. Returns None once all streams are closed."""

@@ -195,6 +195,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             log_files=log_files_of(self.system),
             line_patterns=patterns_of(self.system),
             stamp_decimals=6 if plugin_for(self.plan).checks_printed_lines else 3,
+            limits_output=not self.plan.virtual.processor_s,
             secrets=secrets_of(self.plan),
             started_ns=self.started_ns,
             paths=tuple(path or os.getcwd() for path in sys.path),  # noqa: PTH109

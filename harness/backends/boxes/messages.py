@@ -58,6 +58,7 @@ class Setup(msgspec.Struct, frozen=True, tag=True):
     """The lines that match these are kept, however long a log is."""
     stamp_decimals: int = 3
     shared_unix_sockets: bool = False
+    limits_output: bool = True
 
 
 class Program(msgspec.Struct, frozen=True):
@@ -216,7 +217,7 @@ class Failed(msgspec.Struct, frozen=True, tag=True):
     number: int = NO_NODE
     incarnation: int = 0
     is_limit: bool = False
-    """The cause lies in the node's files, and not in the harness."""
+    """The cause lies in the node's files or its output, and not in the harness."""
 
 
 Request = Setup | Start | RestartProcess | ClockStarted | ResetNetwork | StartHelper | Watch | ListSites

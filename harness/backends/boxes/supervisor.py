@@ -48,6 +48,7 @@ from harness.backends.isolation.subordinate_ids import reclaim
 from harness.backends.keyboards import Keyboards
 from harness.backends.launcher_protocol import LauncherHandle, receive_request, send_notice, send_request
 from harness.backends.output import NodeOutput, open_streams
+from harness.backends.output_limit import prints_too_much
 from harness.backends.restoring_mounts import restore_files
 from harness.errors import HarnessFault
 from harness.ipc.children import Children, print_to
@@ -404,6 +405,9 @@ class _Server:
             self._mask.add(secrets_in_texts(request.files))
         log_file.mask = self._mask
         log_file.on_lines = lambda lines: self._report_sites(request.node, lines)
+        if setup.limits_output:
+            excess = messages.Failed(prints_too_much(setup.nodes[request.node].name, program.log), is_limit=True)
+            log_file.on_excess = partial(self._notify, excess)
         held_open = [os.dup(far[-1])] if setup.log_files else []
         self.outputs[log_file.fileno()] = _Output(request.node, request.incarnation, program.name, log_file, held_open)
         self.poll.register(log_file, select.POLLIN)

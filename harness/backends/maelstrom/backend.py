@@ -19,7 +19,7 @@ import msgspec
 import psutil
 
 from harness.backends.client_processes import ClientProcesses, Helper
-from harness.backends.contract import BackendError, BlackBoxBackend, Note
+from harness.backends.contract import BackendError, BlackBoxBackend, LimitReached, Note
 from harness.backends.link_proxy import ProxyConnection
 from harness.backends.maelstrom import notices
 from harness.backends.maelstrom.host import Setup, init_body
@@ -271,6 +271,8 @@ class MaelstromBackend(RealTimeBackend[Member]):
                 self.clients.nodes[node.name] = "ready"
             case notices.Mistake():
                 self._on_mistake(node, notice.kind, notice.text)
+            case notices.OverLimit():
+                raise LimitReached(notice.text)
             case notices.Exited():
                 self._on_exited(node, notice.code)
 

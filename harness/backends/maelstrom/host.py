@@ -43,6 +43,7 @@ from harness.backends.maelstrom.event_loop import EventLoop
 from harness.backends.maelstrom.latency import HostDelay, Latencies
 from harness.backends.maelstrom.message_log import MessageLog, MessageTrace
 from harness.backends.maelstrom.program import FINAL_READS, PeerMessage, Program
+from harness.backends.output_limit import prints_too_much
 from harness.backends.restored_files import Restoration
 from harness.backends.restoring_mounts import restore_files
 from harness.clients.processes import run_load
@@ -116,6 +117,7 @@ class Host:
         self.neighbours = neighbours(self.setting.topology, self.names)
         self.nodes: dict[int, Program] = {}
         """The nodes that are up, by number."""
+        self._limits_output = not plan.virtual.processor_s
         self.services = Services(plan.seed)
         commands: dict[str, Callable[..., Any]] = {
             "start": self._start,
@@ -197,6 +199,9 @@ class Host:
             )
             return
         self.nodes[number] = program
+        if self._limits_output:
+            excess = notices.OverLimit(number, incarnation, prints_too_much(name, log.name))
+            program.log.on_excess = lambda: self._notify(excess)
         self._loop.watch(program.output, lambda: self._on_output(program))
         self._loop.watch(program.log.fileno(), lambda: self._on_log(program))
         self._loop.watch(program.ended, lambda: self._on_exit(program))

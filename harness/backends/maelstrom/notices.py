@@ -27,6 +27,10 @@ class Mistake(AboutNode, frozen=True, tag="mistake"):
     text: str
 
 
+class OverLimit(AboutNode, frozen=True, tag="over_limit"):
+    text: str
+
+
 class Exited(AboutNode, frozen=True, tag="exited"):
     code: int
 
@@ -39,4 +43,4 @@ class LoadEnded(msgspec.Struct, frozen=True, array_like=True, tag="load_ended"):
     """Always 0, because that process never restarts."""
 
 
-Notice = Started | NotStarted | Ready | Mistake | Exited | LoadEnded
+Notice = Started | NotStarted | Ready | Mistake | OverLimit | Exited | LoadEnded

@@ -8,7 +8,8 @@ import pytest
 from msgspec.structs import replace
 
 from harness.backends.contract import CannotRun
-from harness.backends.virtual.tracer.processor_limit import BurstLimit, OutputLimit
+from harness.backends.output_limit import IN_VIRTUAL_TIME, OutputLimit
+from harness.backends.virtual.tracer.processor_limit import BurstLimit
 from harness.campaigns.tasks import Task, run_task
 from harness.errors import UserError
 from harness.failures.reproducing.recorded_runner import RecordedRunner
@@ -126,7 +127,7 @@ def test_only_a_long_burst_ends_a_run(start_s, costs_s, is_ended):
     ],
 )
 def test_only_output_beyond_the_allowance_ends_a_run(data, writes, virtual_s, is_ended):
-    limit = OutputLimit()
+    limit = OutputLimit(IN_VIRTUAL_TIME)
     after_long_silence_s = (100 + virtual_s * write / writes for write in range(writes))
     assert any(limit.is_exceeded_by(data, time_s) for time_s in after_long_silence_s) == is_ended
 

@@ -9,6 +9,7 @@ import resource
 from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 
+from harness.backends.output_limit import IN_VIRTUAL_TIME, OutputLimit
 from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.tracee import Thread
 from harness.backends.virtual.kernel.x86_64 import NAMES
@@ -26,9 +27,6 @@ BUSY_CALLS = 1_000_000
 BUSY_CALLS_OF_CALM_RUN = 100_000
 """With ``virtual.busy_waits``, the limit for a load without faults. No recovery will end such a loop."""
 BUSY_CALLS_PER_VIRTUAL_SECOND = 20_000
-PRINTS_PER_VIRTUAL_SECOND = 100_000
-LINES_PER_VIRTUAL_SECOND = 1_000_000
-PRINTED_MB_PER_VIRTUAL_SECOND = 256
 INSPECTED_FACTOR = 10
 """A run that is observed or traced may cost this many times as much."""
 _ADVICE = "If the system needs more, set `processor_s` in its class, or `virtual.processor_s` in a stored plan."
@@ -60,22 +58,6 @@ class BurstLimit:
         return f"the run has needed {cost_s:,.0f} s of processor time for its last {length_s:.1f} s of virtual time"
 
 
-class OutputLimit:
-    """A leaky bucket, which a node's output fills and virtual time drains. It holds the allowance of one second."""
-
-    def __init__(self) -> None:
-        self._empty_at_s = 0.0
-
-    def is_exceeded_by(self, data: bytes, virtual_s: float) -> bool:
-        cost_s = max(
-            1 / PRINTS_PER_VIRTUAL_SECOND,
-            data.count(b"\n") / LINES_PER_VIRTUAL_SECOND,
-            len(data) / (PRINTED_MB_PER_VIRTUAL_SECOND << 20),
-        )
-        self._empty_at_s = max(self._empty_at_s, virtual_s) + cost_s
-        return self._empty_at_s > virtual_s + 1
-
-
 class ProcessorLimit:
     def __init__(self, setup: Setup, machines: Sequence[Machine], place_of: Callable[[Thread], str]) -> None:
         self._setup = setup
@@ -86,7 +68,7 @@ class ProcessorLimit:
         """The number of calls for each machine and system call."""
         self._busy_allowance = BUSY_CALLS
         self._bursts: BurstLimit | None = None
-        self._outputs: defaultdict[int, OutputLimit] = defaultdict(OutputLimit)
+        self._outputs: defaultdict[int, OutputLimit] = defaultdict(lambda: OutputLimit(IN_VIRTUAL_TIME))
 
     def on_load_begins(self) -> None:
         virtual = self._setup.virtual
@@ -128,8 +110,8 @@ class ProcessorLimit:
             return
         if self._outputs[machine.number].is_exceeded_by(data, self._virtual_s()):
             raise LimitExceeded(
-                f"{self._name(machine)} prints too much: the limit is {PRINTS_PER_VIRTUAL_SECOND:,} writes, "
-                f"{LINES_PER_VIRTUAL_SECOND:,} lines or {PRINTED_MB_PER_VIRTUAL_SECOND} MB in a virtual second. "
+                f"{self._name(machine)} prints too much: the limit is {IN_VIRTUAL_TIME.writes:,} writes, "
+                f"{IN_VIRTUAL_TIME.lines:,} lines or {IN_VIRTUAL_TIME.megabytes} MB in a virtual second. "
                 f"See the end of logs/{log_name}, and make that loop wait or print less. {_ADVICE}"
             )
 
