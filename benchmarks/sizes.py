@@ -24,6 +24,7 @@ from benchmarks.failover import kill_plan
 from benchmarks.measure import Report, Table, busy_share
 from benchmarks.peers import PeerFailed
 from harness.paxos.runners import in_real_time
+from harness.record.agent_events import agent_events
 from harness.record.rows import RecordedRun
 from harness.runs.progress import Status
 from harness.runs.run import record_run
@@ -59,7 +60,7 @@ def _large_state(quick: bool, say: Callable[[str], None]) -> Table:
     busy, peaks = busy_share(0.5), Peaks()
     with _recorded(plan, peaks, lambda data: fill(data, plan, keys)) as record:
         answers_ns = _answers_ns(record)
-        steps = Counter(event.kind for events in record.agent_events("trace").values() for event in events)
+        steps = sum((events.counts for events in agent_events(record, "trace").values()), Counter[str]())
     leaders, snapshots = steps["leader"], steps["snapshot"]
     if len(answers_ns) < 2:
         raise PeerFailed("sizes: nobody was served")

@@ -10,23 +10,24 @@ import dataclasses
 import json
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
 import numpy as np
 
+from harness.record.agent_events import AgentEvents
 from harness.record.availability import kind_of, reads_in
 from harness.record.recovery import fault_starts_ns
 from harness.record.results import SHRINK_FACTS, FaultResult, ShrinkFacts, read_results
 from harness.record.rows import (
     NO_NODE,
     AgentEvent,
-    Command,
     FaultEvent,
     Operation,
+    RowFile,
+    compacted,
     joint_evidence,
     last_tries,
-    read_rows,
     with_final_restart,
 )
 from harness.record.service_level import service_level
@@ -34,7 +35,8 @@ from harness.stored.plans import migrate
 from harness.text.lists import joined
 from harness.workloads.specified.calls import is_call
 from nemesis.faults.evidence import took_effect
-from reports.model import OUTCOMES, ProtocolEvent, RunModel
+from reports.model import OUTCOMES, RunModel
+from reports.protocol import Protocol
 from reports.wording import shown
 
 if TYPE_CHECKING:
@@ -47,12 +49,8 @@ MIN_DURATION_NS = 1_000_000
 _ROLE_ORDER = {"p": 0, "a": 1, "l": 2}
 Part = TypeVar("Part")
 Row = TypeVar("Row", Operation, FaultEvent, AgentEvent)
-
-
-class _AgentRow(NamedTuple):
-    event: AgentEvent
-    agent: str
-    incarnation: int
+Rows = TypeVar("Rows")
+_AgentFile = tuple[tuple[str, int], AgentEvents]
 
 
 def load(directory: Path) -> RunModel:
@@ -66,29 +64,22 @@ def load(directory: Path) -> RunModel:
     nothing: dict[str, Any] = {}
     plan = _read_or_warn(lambda: migrate(_read_json_object(directory / "plan.json")), nothing, "plan.json", warnings)
     environment = _read_or_warn(lambda: _read_json_object(directory / "env.json"), nothing, "env.json", warnings)
-    history = _rows(directory, "history", Operation, warnings)
-    recorded_faults = with_final_restart(list(_rows(directory, "faults", FaultEvent, warnings)))
+    history = _rows(directory, "history", Operation, lambda rows: list(compacted(rows)), warnings)
+    recorded_faults = with_final_restart(_rows(directory, "faults", FaultEvent, list, warnings))
     faults = last_tries(sorted(recorded_faults, key=lambda row: row.time_ns))
     events = [*_agent_events(directory, "decided", warnings), *_agent_events(directory, "trace", warnings)]
     if not history and not (results and results.has_no_requests):
         warnings.append("history/ has no operations, so latency and availability are unknown")
 
     started_ns = results.started_ns if results else _estimate_start_ns(history, faults, events)
-    protocol = tuple(
-        ProtocolEvent(row.time_ns - started_ns, agent, incarnation, row)
-        for row, agent, incarnation in sorted(events, key=lambda item: item.event.time_ns)
-    )
     fault_events = [msgspec.structs.replace(row, time_ns=row.time_ns - started_ns) for row in faults]
     times = [row.time_ns - started_ns for row in history] + [row.time_ns for row in fault_events]
     if results:
         times.append(results.duration_ns)
-    if protocol:
-        times.append(protocol[-1].time_ns)
+    times += [rows.latest_ns - started_ns for _, rows in events]
     duration_ns = max([MIN_DURATION_NS, *times])
 
     operations = _operations_table(history, reads_in(faults), started_ns, duration_ns, warnings)
-    learned, values = _learned_table(protocol)
-    snapshots = sorted((item.agent, item.event.slot) for item in protocol if item.event.kind == "installed")
     operation_ids = zip(operations["process"].tolist(), operations["seq"].tolist(), strict=True)
     shrink = _read_shrink_facts(directory / SHRINK_FACTS, warnings)
     planned = [row for row in fault_events if row.is_planned]
@@ -102,11 +93,8 @@ def load(directory: Path) -> RunModel:
         operations=operations,
         faults=results.faults if results else _faults_from_record(planned, operations),
         final_faults=_final_faults(fault_events, operations),
-        learned=learned,
-        values=values,
-        covered=dict(snapshots),  # sorted, so each agent's highest slot wins
-        protocol=protocol,
-        agents=_agents(protocol, faults),
+        protocol=Protocol(events, started_ns),
+        agents=_agents(events, faults),
         warnings=tuple(warnings),
         shrink=shrink,
         fault_rows=tuple(faults),
@@ -159,38 +147,44 @@ def _read_json_object(path: Path) -> dict[str, Any]:
     return found
 
 
-def _rows(directory: Path, folder: str, row: type[Row], warnings: list[str]) -> list[Row]:
-    return [one for path in sorted((directory / folder).glob("*.rows")) for one in _file_rows(path, row, warnings)]
+def _rows(
+    directory: Path, folder: str, row: type[Row], read: Callable[[Iterable[Row]], list[Row]], warnings: list[str]
+) -> list[Row]:
+    paths = sorted((directory / folder).glob("*.rows"))
+    return [one for path in paths for one in _read_file(path, row, read, warnings)]
 
 
-def _file_rows(path: Path, row: type[Row], warnings: list[str]) -> list[Row]:
+def _read_file(path: Path, row: type[Row], read: Callable[[Iterable[Row]], Rows], warnings: list[str]) -> Rows:
     name = f"{path.parent.name}/{path.name}"
     try:
-        rows, torn = read_rows(path, row)
+        file = RowFile(path, row)
+        rows = read(file)
     except READ_ERRORS as error:
         warnings.append(f"{name} cannot be read ({shown(str(error), 200)}): its rows are left out")
-        return []
-    if torn is not None:
-        warnings.append(f"{name} is truncated: the last {torn.lost_bytes:,} bytes were skipped")
+        return read(())
+    if file.torn is not None:
+        warnings.append(f"{name} is truncated: the last {file.torn.lost_bytes:,} bytes were skipped")
     return rows
 
 
-def _agent_events(directory: Path, folder: str, warnings: list[str]) -> Iterable[_AgentRow]:
+def _agent_events(directory: Path, folder: str, warnings: list[str]) -> Iterable[_AgentFile]:
+    """The files that have any events."""
     for path in sorted((directory / folder).glob("*.rows")):
         agent, _, incarnation = path.stem.rpartition(".")
         if not agent or not incarnation.isdecimal():
             warnings.append(f"{folder}/{path.name} is not named <agent>.<incarnation>.rows: it is left out")
             continue
-        for row in _file_rows(path, AgentEvent, warnings):
-            yield _AgentRow(row, agent, int(incarnation))
+        events = _read_file(path, AgentEvent, AgentEvents, warnings)
+        if events.counts:
+            yield (agent, int(incarnation)), events
 
 
-def _estimate_start_ns(history: list[Operation], faults: list[FaultEvent], events: list[_AgentRow]) -> int:
+def _estimate_start_ns(history: list[Operation], faults: list[FaultEvent], events: list[_AgentFile]) -> int:
     for fault in faults:
         if fault.kind == "load" and fault.edge == "note":
             return int(fault.evidence["began_ns"])
     times = [row.time_ns for row in history] + [row.intended_ns for row in history if row.intended_ns]
-    times += [row.time_ns for row in faults] + [row.event.time_ns for row in events]
+    times += [row.time_ns for row in faults] + [rows.earliest_ns for _, rows in events]
     return min(times, default=0)
 
 
@@ -299,26 +293,8 @@ def _faults_from_record(fault_events: list[FaultEvent], operations: pd.DataFrame
     return tuple(found)
 
 
-def _learned_table(protocol: tuple[ProtocolEvent, ...]) -> tuple[pd.DataFrame, tuple[tuple[Command, ...], ...]]:
-    """Returns ``RunModel.learned`` and ``RunModel.values``."""
-    import pandas as pd
-
-    ids: dict[bytes, int] = {}
-    values: list[tuple[Command, ...]] = []
-    encode = msgspec.msgpack.Encoder().encode
-    rows = []
-    for item in protocol:
-        if item.event.kind == "chosen" and item.event.value is not None:
-            value_id = ids.setdefault(encode(item.event.value), len(ids))
-            if value_id == len(values):
-                values.append(item.event.value)
-            rows.append((item.time_ns, item.agent, item.incarnation, item.event.slot, value_id, item.event.ballot))
-    columns = ["time_ns", "agent", "incarnation", "slot", "value_id", "ballot"]
-    return pd.DataFrame(rows, columns=columns), tuple(values)
-
-
-def _agents(protocol: tuple[ProtocolEvent, ...], faults: list[FaultEvent]) -> tuple[str, ...]:
-    names = {item.agent for item in protocol if item.event.kind != "message"}
+def _agents(events: list[_AgentFile], faults: list[FaultEvent]) -> tuple[str, ...]:
+    names = {agent for (agent, _), rows in events if rows.counts.keys() != {"message"}}
     names.update(name for row in faults for name in row.targets)
     return tuple(sorted(names, key=_lane_order))
 

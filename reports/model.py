@@ -27,18 +27,12 @@ from harness.record.availability import Attempt, Availability, weak_reads_in, wi
 from harness.record.fault_reach import NodeEvent
 from harness.record.latency import is_in_percentiles, unstarted_due_ns
 from harness.record.log_lines import LogLine, Logs
-from harness.record.majority import without_majority
+from harness.record.majority import RELEVANT_EVENTS, without_majority
 from harness.record.outage_causes import Cause
 from harness.record.periods import Period, total_ns
 from harness.record.recovery import fault_starts_ns
 from harness.record.results import CheckResult, FaultResult, Results, ShrinkFacts, Verdict, Violation
-from harness.record.rows import (
-    NO_NODE,
-    AgentEvent,
-    Command,
-    FaultEvent,
-    RecordedRun,
-)
+from harness.record.rows import NO_NODE, FaultEvent, RecordedRun
 from harness.record.service_level import ServiceLevel, service_level, side_loads_in, stored_causes
 from harness.record.unstarted import count_unstarted
 from harness.systems.loading.declared import NOTE, Declared
@@ -47,6 +41,7 @@ from nemesis.faults import KINDS, custom
 from nemesis.plan import Plan
 from nemesis.plan.clockless_steps import STEP_NOTE
 from reports.figures.palette import DEVICE_COLOURS
+from reports.protocol import Protocol
 from reports.statistics import Floats, windowed_counts
 
 if TYPE_CHECKING:
@@ -74,16 +69,6 @@ OUTCOME_MEANING = {
     "fail": "definitely did not happen",
     "info": "may have happened: no answer in time, or none before the record ends",
 }
-
-
-@dataclass(frozen=True)
-class ProtocolEvent:
-    """One recorded step of an agent. ``time_ns`` counts from the start of the run."""
-
-    time_ns: int
-    agent: str
-    incarnation: int
-    event: AgentEvent
 
 
 class FaultSpan(NamedTuple):
@@ -123,14 +108,7 @@ class RunModel:
     faults: tuple[FaultResult, ...]
     final_faults: tuple[FaultResult, ...]
     """Unplanned faults that the harness injects after the workload, such as a power cut (kind ``final power``)."""
-    learned: pd.DataFrame
-    """One row each time a learner learned a slot: time_ns, agent, incarnation, slot, value_id, ballot."""
-    values: tuple[tuple[Command, ...], ...]
-    """value_id -> the commands; equal values have equal ids."""
-    covered: dict[str, int]
-    """Learner -> the highest slot of a snapshot that it installed."""
-    protocol: tuple[ProtocolEvent, ...]
-    """The rows in decided/ and trace/ of all agents, in time order."""
+    protocol: Protocol
     agents: tuple[str, ...]
     warnings: tuple[str, ...]
     shrink: ShrinkFacts | None = None
@@ -331,7 +309,7 @@ class RunModel:
     def _without_majority(self) -> list[Period]:
         if self.typed_plan is None:
             return []
-        events = (NodeEvent(item.agent, item.event) for item in self.protocol)
+        events = (NodeEvent(item.agent, item.event) for item in self.protocol.steps(*RELEVANT_EVENTS))
         end_ns = self.started_ns + self.duration_ns
         return without_majority(self.typed_plan, self.fault_rows, events, self.started_ns, end_ns)
 

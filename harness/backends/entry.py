@@ -8,6 +8,7 @@ import msgspec
 
 from harness.backends.contract import Backend
 from harness.backends.probe.abilities import require_linux
+from harness.record.results import Results
 from nemesis.faults import KindsWhere
 from nemesis.plan import Plan
 
@@ -32,8 +33,8 @@ class BackendEntry(msgspec.Struct, frozen=True):
     """The values of ``plan.cluster.deployment`` that it runs."""
     deterministic: bool = False
     """Whether the same plan always gives the same run. Runs are compared by the ``digest`` in env.json."""
-    own_loop: Callable[[Plan, Path], object] | None = None
-    """Runs a plan in the backend's own event loop instead of in a ``Run``, and records it in the directory."""
+    own_loop: Callable[[Plan, Path], Results] | None = None
+    """Runs a plan in the backend's own event loop instead of in a ``Run``, records it in the directory, and checks it."""
     wraps: str = ""
     """``module:function`` that runs the whole backend in virtual time, as ``runs.nested.run_nested`` does."""
     short_name: str | None = None

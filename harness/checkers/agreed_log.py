@@ -12,6 +12,7 @@ import msgspec
 from harness.checkers.calls import Call, OperationName
 from harness.checkers.learned_values import LearnedValues
 from harness.checkers.model import KNOWN, KeyValueModel, Outcome, shown
+from harness.record.agent_events import AgentEvents, in_time_order
 from harness.record.rows import AgentEvent, Ballot, Command, client_name
 
 Value = tuple[Command, ...]
@@ -19,6 +20,8 @@ Learner = tuple[str, int]
 """(agent name, incarnation)"""
 NOT_APPLIED = "past it"
 """The skip reason of a command that the session table would skip, in a slot that no learner applied."""
+LEARNING_KINDS = ("chosen", "applied")
+"""The kinds of event that show which value a learner has for a slot."""
 _NOTHING_SKIPPED: Mapping[int, str] = {}
 
 
@@ -62,28 +65,45 @@ class Replay(msgspec.Struct, frozen=True):
     """For each retried read, by call index: its results at the other log positions where it was chosen."""
 
 
-def learned_slots(rows: Iterable[tuple[Learner, AgentEvent]]) -> LearnedValues[int, tuple[Learner, AgentEvent]]:
-    """Compare the values of all ``chosen`` and ``applied`` rows. They are encoded, so that 1 differs from True."""
-    decided = [(who, row) for who, row in rows if row.kind in ("chosen", "applied") and row.value is not None]
+def learned_slots(
+    files: Iterable[tuple[Learner, AgentEvents]],
+) -> LearnedValues[int, tuple[Learner, AgentEvent] | None]:
+    """Compare the values of all ``chosen`` and ``applied`` rows. They are encoded, so that 1 differs from True.
+
+    A slot's first value has no evidence, which would take more memory than all else.
+    """
     encode = msgspec.msgpack.Encoder().encode
-    learned: LearnedValues[int, tuple[Learner, AgentEvent]] = LearnedValues()
-    for evidence in sorted(decided, key=lambda pair: pair[1].time_ns):
+    learned: LearnedValues[int, tuple[Learner, AgentEvent] | None] = LearnedValues()
+    for evidence in in_time_order(files, LEARNING_KINDS):
         (name, _), row = evidence
-        learned.add(name, row.slot, encode(row.value), evidence)
+        if row.value is not None:
+            learned.add(name, row.slot, encode(row.value), evidence if row.slot in learned.first else None)
     return learned
 
 
-def merge(decided: Mapping[Learner, list[AgentEvent]]) -> dict[int, Chosen]:
+def merge(decided: Mapping[Learner, AgentEvents]) -> dict[int, Chosen]:
     """Slot -> the value that was learned first, in slot order."""
     log: dict[int, Chosen] = {}
     for learner, rows in decided.items():
-        for row in rows:
-            if row.value is None or row.kind not in ("chosen", "applied"):
+        for row in rows.of_kinds(*LEARNING_KINDS):
+            if row.value is None:
                 continue
             known = log.get(row.slot)
             if known is None or row.time_ns < known.time_ns:
                 log[row.slot] = Chosen(row.value, learner, row.time_ns, row.ballot)
-    return dict(sorted(log.items()))
+    return {slot: log[slot] for slot in sorted(log)}
+
+
+def distinct_outcomes(decided: Mapping[Learner, AgentEvents]) -> dict[int, list[tuple[Learner, AgentEvent]]]:
+    """Slot -> its first ``applied`` row, and those with another outcome. The first lacks its value, which the log has."""
+    applied: dict[int, list[tuple[Learner, AgentEvent]]] = {}
+    for learner, rows in decided.items():
+        for row in rows.of_kinds("applied"):
+            if row.slot not in applied:
+                applied[row.slot] = [(learner, AgentEvent(row.time_ns, "applied", slot=row.slot, extra=row.extra))]
+            elif row.extra != applied[row.slot][0][1].extra:
+                applied[row.slot].append((learner, row))
+    return applied
 
 
 def entries_of(

@@ -1,6 +1,6 @@
 """Records a simulated run, and checks it from its run directory like any other."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 
 import msgspec
@@ -15,6 +15,7 @@ from harness.record.results import CheckResult, Results, Violation
 from harness.record.rows import UNPLANNED, FaultEvent, RecordedRun
 from harness.record.store import add_faults, environment, write_environment, write_plan, write_rows
 from harness.runs.checking import check_run
+from harness.runs.garbage import collecting_garbage
 from harness.temporary import TemporaryDirectory
 from nemesis.plan import Plan
 
@@ -25,14 +26,14 @@ def write_simulated_run(plan: Plan, directory: Path) -> Results:
     The simulator's ``rule`` and ``digest`` go into env.json for replays, and violations that the checkers cannot find
     in the recorded rows are added as notes.
     """
-    return _write(plan, simulate(plan, record=True), directory, backend="simulator")
+    return _write(plan, simulate, directory, backend="simulator")
 
 
 def write_lockstep_run(plan: Plan, directory: Path) -> Results:
     """Like ``write_simulated_run``, but on real processes under the simulator's control."""
     from harness.paxos.backends.lockstep.simulation import run_in_lockstep
 
-    return _write(plan, run_in_lockstep(plan, record=True), directory, backend="lockstep")
+    return _write(plan, run_in_lockstep, directory, backend="lockstep")
 
 
 def own_checks(plan: Plan, run: SimulatedRun) -> list[CheckResult]:
@@ -41,9 +42,13 @@ def own_checks(plan: Plan, run: SimulatedRun) -> list[CheckResult]:
         return []
     with TemporaryDirectory() as directory:
         _write_record(plan, run, directory)
-        case = Case(RecordedRun(directory), plan)
-        taken = [name for name, _, _ in CHECKERS]
-        return [derive_verdict(check) for check in user_checkers.check_planned(case, taken)]
+        return _own_checks_in(directory, plan)
+
+
+def _own_checks_in(directory: Path, plan: Plan) -> list[CheckResult]:
+    case = Case(RecordedRun(directory), plan)
+    taken = [name for name, _, _ in CHECKERS]
+    return [derive_verdict(check) for check in user_checkers.check_planned(case, taken)]
 
 
 def violations_of(run: SimulatedRun, checks: Iterable[CheckResult]) -> list[Violation]:
@@ -63,16 +68,24 @@ def _write_record(plan: Plan, run: SimulatedRun, directory: Path) -> None:
     write_rows(directory, run.recording.history, faults, run.recording.events)
 
 
-def _write(plan: Plan, run: SimulatedRun, directory: Path, **facts: str) -> Results:
-    facts |= {"digest": run.digest, "rule": "", "sentence": ""}
-    if violations := violations_of(run, own_checks(plan, run)):
+@collecting_garbage()
+def _record(plan: Plan, run_plan: Callable[..., SimulatedRun], directory: Path, backend: str) -> list[Violation]:
+    """Returns the violations that the simulator has seen."""
+    run = run_plan(plan, record=True, record_in=directory)
+    _write_record(plan, run, directory)
+    facts = {"backend": backend, "digest": run.digest, "rule": "", "sentence": ""}
+    if violations := violations_of(run, _own_checks_in(directory, plan) if plan.checkers else ()):
         first = violations[0]
         facts |= {"rule": first.rule, "sentence": first.sentence}
     write_environment(directory, environment() | facts)
-    _write_record(plan, run, directory)
+    return run.violations
+
+
+def _write(plan: Plan, run_plan: Callable[..., SimulatedRun], directory: Path, backend: str) -> Results:
+    seen = _record(plan, run_plan, directory, backend)
     results = check_run(directory)
     shown = {violation.rule for check in results.checks for violation in check.violations}
-    hidden = [violation for violation in run.violations if violation.rule not in shown]
+    hidden = [violation for violation in seen if violation.rule not in shown]
     if not hidden:
         return results
     notes = [FaultEvent(one.time_ns, "note", UNPLANNED, SEEN, one.agents, msgspec.to_builtins(one)) for one in hidden]

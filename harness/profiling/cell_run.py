@@ -117,6 +117,5 @@ def _due_operations(case: Case, zero_ns: int, healed_ns: int) -> tuple[Due, ...]
 def _elections_ns(case: Case) -> list[int]:
     """From the best source: the protocol's trace, the nodes' logs, or the polls of ``leader()``, which may miss some."""
     if plugin_for(case.plan).traces_protocol:
-        traces = case.run.agent_events("trace").values()
-        return [event.time_ns for trace in traces for event in trace if event.kind == "leader"]
+        return [event.time_ns for trace in case.trace.values() for event in trace.of_kinds("leader")]
     return [row.time_ns for row in logged_leaders(case) or case.notes("leader") if row.targets]

@@ -5,6 +5,7 @@ from typing import Any, Literal
 
 import msgspec
 
+from harness.record.agent_events import agent_events
 from harness.record.log_lines import LogLine, Logs
 from harness.record.rows import AgentEvent, FaultEvent, Operation, RecordedRun, client_name
 from harness.workloads.specified.calls import is_call, show_call, show_result
@@ -84,7 +85,7 @@ def _log_events(run: RecordedRun) -> Iterator[Event]:
 def _node_events(run: RecordedRun, format_slot: Formatter) -> Iterator[Event]:
     parts: tuple[Literal["decided", "trace"], ...] = ("decided", "trace")
     for part in parts:
-        for (name, _), rows in run.agent_events(part).items():
+        for (name, _), rows in agent_events(run, part).items():
             for row in rows:
                 yield Event(row.time_ns, name, step_text(row, format_slot), row, row.slot or None)
 

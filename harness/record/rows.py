@@ -24,12 +24,13 @@ An *agent* is a node of the built-in Paxos, and ``<inc>`` its incarnation, which
 import os
 import struct
 import zlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import reduce
+from itertools import chain
 from operator import attrgetter
 from pathlib import Path
 from string import ascii_lowercase
-from typing import Any, Literal, TypeVar
+from typing import Any, Generic, Literal, TypeVar
 
 import msgspec
 
@@ -295,34 +296,54 @@ class TornTail(msgspec.Struct, frozen=True):
     """
 
 
+class RowFile(Generic[Row]):
+    """The rows that a file has now. Each pass decodes them again, block by block."""
+
+    def __init__(self, path: Path, row: type[Row]) -> None:
+        self.path = path
+        self.torn: TornTail | None = None
+        """It is known after the first whole pass."""
+        self._row = row
+        self._size = path.stat().st_size
+
+    def __iter__(self) -> Iterator[Row]:
+        return chain.from_iterable(self._blocks())
+
+    def _blocks(self) -> Iterator[list[Row]]:
+        decode = msgspec.msgpack.Decoder(list[self._row]).decode  # type: ignore[name-defined]
+        for payload in self._payloads():
+            try:
+                rows = decode(payload)
+            except msgspec.ValidationError:
+                if self._row is not AgentEvent:
+                    raise
+                rows = decode(_with_typed_commands(payload))
+            yield rows
+
+    def _payloads(self) -> Iterator[bytes]:
+        with self.path.open("rb") as file:
+            rest = self._size
+            is_damaged = False
+            while len(head := file.read(_HEAD.size)) == _HEAD.size:
+                length, crc = _HEAD.unpack(head)
+                if _HEAD.size + length > rest:
+                    break
+                payload = file.read(length)
+                if is_damaged := zlib.crc32(payload) != crc:
+                    break
+                yield payload
+                rest -= _HEAD.size + length
+        if rest:
+            self.torn = TornTail(str(self.path), self._size - rest, rest, is_damaged)
+
+
 def read_rows(path: Path, row: type[Row]) -> tuple[list[Row], TornTail | None]:
     """All rows of a file, and its torn tail if it has one."""
-    data = path.read_bytes()
-    decoder = msgspec.msgpack.Decoder(list[row])  # type: ignore[valid-type]
-    rows: list[Row] = []
-    offset = 0
-    view = memoryview(data)
-    while offset < len(data):
-        rest = view[offset:]
-        if len(rest) < _HEAD.size:
-            return rows, TornTail(str(path), offset, len(rest))
-        length, crc = _HEAD.unpack_from(rest)
-        payload = rest[_HEAD.size : _HEAD.size + length]
-        if len(payload) < length:
-            return rows, TornTail(str(path), offset, len(rest))
-        if zlib.crc32(payload) != crc:
-            return rows, TornTail(str(path), offset, len(rest), damaged=True)
-        try:
-            rows.extend(decoder.decode(payload))
-        except msgspec.ValidationError:
-            if row is not AgentEvent:
-                raise
-            rows.extend(decoder.decode(_with_typed_commands(payload)))
-        offset += _HEAD.size + length
-    return rows, None
+    file = RowFile(path, row)
+    return list(file), file.torn
 
 
-def _with_typed_commands(payload: memoryview) -> bytes:
+def _with_typed_commands(payload: bytes) -> bytes:
     """A broken Paxos can log anything as a command. That is evidence against it, and no damage to the record."""
     position = AgentEvent.__struct_fields__.index("value")
     events = msgspec.msgpack.decode(payload, type=list[list[Any]])
@@ -344,6 +365,22 @@ def _typed_command(logged: Any) -> Command:
             return Command(client=-1, seq=-1, session=-1, f=f"<ill-typed: {logged!r}>", key="")
 
 
+def compacted(history: Iterable[Operation]) -> Iterator[Operation]:
+    """The same rows, which share their equal texts. That halves their memory, or more if a value is read often."""
+    known: dict[Any, Any] = {}
+    share = known.setdefault
+    for row in history:
+        value = row.value
+        if type(value) is str:
+            value = share(value, value)
+        elif type(value) is list:
+            value = [share(item, item) if type(item) is str else item for item in value]
+        process = share(row.process, row.process)
+        yield msgspec.structs.replace(
+            row, process=process, f=share(row.f, row.f), key=share(row.key, row.key), value=value
+        )
+
+
 class RecordedRun:
     """The record of one run, read from its directory on demand."""
 
@@ -354,33 +391,26 @@ class RecordedRun:
         self.directory = directory
         self.torn: list[TornTail] = []
 
-    def _read(self, path: Path, row: type[Row]) -> list[Row]:
-        rows, torn = read_rows(path, row)
-        if torn is not None:
-            self.torn.append(torn)
-        return rows
+    def _read(self, folder: str, row: type[Row]) -> Iterator[Row]:
+        for path in self.files(folder):
+            file = RowFile(path, row)
+            yield from file
+            if file.torn is not None:
+                self.torn.append(file.torn)
 
-    def _files(self, folder: str) -> list[Path]:
+    def files(self, folder: str) -> list[Path]:
         return sorted((self.directory / folder).glob("*.rows"))
 
     def history(self) -> list[Operation]:
         """All client events, ordered by time (writer order among equal times)."""
-        return _by_time(op for path in self._files("history") for op in self._read(path, Operation))
+        return _by_time(compacted(self._read("history", Operation)))
 
     def faults(self) -> list[FaultEvent]:
         """The events of all faults, ordered by time, without the attempts that had no effect."""
-        return last_tries(_by_time(event for path in self._files("faults") for event in self._read(path, FaultEvent)))
-
-    def agent_events(self, folder: Literal["decided", "trace"]) -> dict[tuple[str, int], list[AgentEvent]]:
-        """Events by (agent name, incarnation), each in the order they were recorded."""
-        events: dict[tuple[str, int], list[AgentEvent]] = {}
-        for path in self._files(folder):
-            agent, _, incarnation = path.stem.rpartition(".")
-            events[agent, int(incarnation)] = self._read(path, AgentEvent)
-        return events
+        return last_tries(_by_time(self._read("faults", FaultEvent)))
 
 
-Timed = TypeVar("Timed", Operation, FaultEvent, AgentEvent)
+Timed = TypeVar("Timed", Operation, FaultEvent)
 
 
 def _by_time(rows: Iterable[Timed]) -> list[Timed]:

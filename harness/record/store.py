@@ -164,6 +164,10 @@ def write_rows(
     """Write a record that was held in memory, in the format of a real run."""
     _write_file(directory / "history" / "clients.rows", history)
     _write_file(directory / "faults" / "nemesis.rows", faults)
+    add_events(directory, events)
+
+
+def add_events(directory: Path, events: dict[tuple[str, int], list[AgentEvent]]) -> None:
     for (agent, incarnation), rows in events.items():
         if agent == NETWORK:
             rows = sorted(rows, key=lambda row: row.time_ns)

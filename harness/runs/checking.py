@@ -29,6 +29,7 @@ from harness.record.rows import RecordedRun
 from harness.record.store import INDEX, is_own_index, read_environment
 from harness.runs import early_end
 from harness.runs.disturbances import blames_full_disk
+from harness.runs.garbage import collecting_garbage
 from harness.stored.plans import load_plan
 from harness.trust import refusals, remember_admitted
 
@@ -76,6 +77,7 @@ def _stored_failure(directory: Path) -> Results | None:
     return None
 
 
+@collecting_garbage()
 def _results_of(directory: Path, errors: Sequence[str]) -> Results:
     plan = load_plan(directory / "plan.json")
     environment = read_environment(directory)

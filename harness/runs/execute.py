@@ -71,7 +71,7 @@ def execute(
         recorded(outcome.directory)
     results = None
     with suppress(Aborted), deadline_after(outcome.interrupted_s):
-        results = check_run(outcome.directory, warnings, outcome.errors)
+        results = outcome.results or check_run(outcome.directory, warnings, outcome.errors)
         if results.verdict == "PASS":
             shutil.rmtree(outcome.directory / "data", ignore_errors=True)
         if report:

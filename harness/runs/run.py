@@ -33,6 +33,7 @@ from harness.backends.registry import find_backend
 from harness.errors import Disturbed, HarnessFault, UserError, writing_to
 from harness.plugins.registry import plugin_for
 from harness.record.outage_causes import HOST_STALLS
+from harness.record.results import Results
 from harness.record.rows import FaultEvent, RowWriter
 from harness.record.store import environment, link_latest, new_run_directory, write_environment, write_plan
 from harness.record.unmasked_logs import keeping_unmasked_logs
@@ -81,6 +82,8 @@ class RunOutcome(msgspec.Struct, frozen=True):
     """A sign that something outside has interfered with the run."""
     is_void: bool = False
     """Whether that is certain. The record then says so too."""
+    results: Results | None = None
+    """If the backend has already checked the record."""
 
 
 class BaseProcedure(Protocol):
@@ -181,8 +184,7 @@ def record_run(
         scrub(plan, directory, mask)
         return RunOutcome(directory, interrupted=False, errors=errors)
     if entry.own_loop:  # a simulator, which needs no `Run`
-        entry.own_loop(plan, directory)
-        return RunOutcome(directory, interrupted=False, errors=())
+        return RunOutcome(directory, interrupted=False, errors=(), results=entry.own_loop(plan, directory))
     with writing_to(directory):
         faults = RowWriter(directory / "faults" / "nemesis.rows")
     is_complete = False

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.files import write_atomically
+from harness.record.agent_events import agent_events
 from harness.record.results import Results
 from harness.record.rows import NO_NODE, RecordedRun
 from harness.stored.plans import load_plan
@@ -73,9 +74,9 @@ def _elapsed_us(case: Case, time_ns: int) -> int:
 
 def _between_nodes(case: Case, lanes: list[str]) -> Iterator[_Message]:
     lane_of = {name: lane for lane, name in enumerate(lanes)}
-    for rows in case.run.agent_events("trace").values():
-        for row in rows:
-            if row.kind == "message" and isinstance(row.extra, dict):
+    for rows in agent_events(case.run, "trace").values():
+        for row in rows.of_kinds("message"):
+            if isinstance(row.extra, dict):
                 message = row.extra
                 yield _Message(
                     sent_us=_elapsed_us(case, message["sent_ns"]),

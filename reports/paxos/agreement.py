@@ -80,16 +80,17 @@ def slots(model: RunModel) -> Slots | None:
     """None if no learner recorded a slot, or the slot numbers span more than ``MAX_SLOTS``."""
     if own_slots := plugin_for_stored(model.plan).slots:
         return cast(Slots | None, own_slots(model))
-    learned = learned_slots(((item.agent, item.incarnation), item.event) for item in model.protocol)
+    learned = learned_slots(model.protocol.files)
     if not learned.first or max(learned.first) - min(learned.first) >= MAX_SLOTS:
         return None
+    snapshots = sorted((step.agent, step.event.slot) for step in model.protocol.steps("installed"))
     return grid(
         learned,
         "slot",
         columns=range(min(learned.first), max(learned.first) + 1),
         labels={name: name for name in model.agents if name in learned.known},
         describe=lambda value: value_text(msgspec.msgpack.decode(value, type=tuple[Command, ...])),
-        snapshots=model.covered,
+        snapshots=dict(snapshots),  # sorted, so each agent's highest slot wins
     )
 
 

@@ -4,6 +4,8 @@ An acceptor may forget a commitment that it has not sent yet, but from then on i
 these times to tell a harmless loss from a violation.
 """
 
+from collections.abc import Collection
+
 from harness.record.rows import AgentEvent
 from reports.model import RunModel
 from reports.paxos.explain import Commitment
@@ -12,21 +14,26 @@ SentAt = dict[Commitment, int]
 """The times are nanoseconds since the run began."""
 
 
-def first_sent(model: RunModel) -> SentAt | None:
-    """When each commitment was first sent; None if that is unknown because the run recorded no messages.
+def first_sent(model: RunModel, slots: Collection[int]) -> SentAt | None:
+    """When each promise, and each vote in these slots, was first sent. None if the run recorded no messages.
 
     The network does not see what a node sends to itself. So its own promise counts as sent when it becomes the leader,
     and its own vote when it learns that the value is chosen.
     """
-    acceptors = {step.agent for step in model.protocol if step.event.kind == "promised"}
+    acceptors = model.protocol.agents_with("promised")
+    if not any(model.protocol.steps("message", where=lambda row: row.ballot and isinstance(row.extra, dict))):
+        return None
+
+    def is_relevant(row: AgentEvent) -> bool:
+        is_promise = row.kind == "message" and isinstance(row.extra, dict) and row.extra.get("name") == "Promise"
+        return is_promise or row.kind == "leader" or row.slot in slots
+
     sent_at: SentAt = {}
-    has_messages = False
-    for step in model.protocol:
+    for step in model.protocol.steps("message", "leader", "chosen", where=is_relevant):
         event = step.event
         if event.ballot is None:
             continue
         if event.kind == "message" and isinstance(event.extra, dict):
-            has_messages = True
             commitment = _commitment_in(event)
             timestamp_ns = event.extra.get("sent_ns")
             if commitment is not None and isinstance(timestamp_ns, int):
@@ -39,7 +46,7 @@ def first_sent(model: RunModel) -> SentAt | None:
         elif event.kind == "chosen" and step.agent in acceptors:
             own_vote = Commitment(step.agent, event.ballot, event.slot)
             sent_at.setdefault(own_vote, step.time_ns)
-    return sent_at if has_messages else None
+    return sent_at
 
 
 def _commitment_in(message: AgentEvent) -> Commitment | None:

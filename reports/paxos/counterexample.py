@@ -12,12 +12,14 @@ from typing import NamedTuple
 
 from harness.record.results import Violation
 from harness.record.rows import AgentEvent
-from reports.model import ProtocolEvent, RunModel
+from reports.model import RunModel
 from reports.paxos.commitments import SentAt, first_sent
 from reports.paxos.explain import FAULT, PLAN_STEP, VERDICT, Letters, Reader, Remark
 from reports.paxos.relevant_steps import detection_time_ns, relevant_slots, steps_about_slots, steps_before
+from reports.protocol import ProtocolEvent
 
 _BY_TIME = attrgetter("time_ns")
+_PROMISING_KINDS = ("promised", "accepted")
 
 
 class Counterexample(NamedTuple):
@@ -40,7 +42,7 @@ def counterexample(model: RunModel, violation: Violation) -> Counterexample | No
     if not recorded:
         return None
     steps = sorted([*recorded, *_fault_steps(model, recorded)], key=_BY_TIME)
-    sent_at = first_sent(model)
+    sent_at = first_sent(model, {step.event.slot for step in steps})
     remarks, letters = _explain(model, steps, sent_at)
     a_step_breaks_a_rule = any(remark.conflict for remark in remarks)
     if not a_step_breaks_a_rule:
@@ -94,10 +96,11 @@ def _explain(model: RunModel, shown: Sequence[ProtocolEvent], sent_at: SentAt | 
 
     The ``Reader`` gets the hidden steps of the trace too, because a shown vote may break a hidden promise.
     """
-    acceptors = {step.agent for step in model.protocol if step.event.kind in ("promised", "accepted")}
-    reader = Reader(len(acceptors), sent_at)
+    reader = Reader(len(model.protocol.agents_with(*_PROMISING_KINDS)), sent_at)
     shown_ids = {id(step) for step in shown}  # steps may contain lists, so they cannot be hashed
-    hidden = (step for step in model.protocol if id(step) not in shown_ids)
+    shown_times_ns = {step.time_ns for step in shown}
+    promising = model.protocol.steps(*_PROMISING_KINDS)
+    hidden = (step for step in promising if step.time_ns not in shown_times_ns or step not in shown)
     remarks: list[Remark] = []
     for step in merge(hidden, shown, key=_BY_TIME):
         if id(step) in shown_ids:

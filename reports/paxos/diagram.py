@@ -14,12 +14,14 @@ from typing import TypeVar
 
 from harness.record.explanation import Event
 from harness.record.results import Violation
+from harness.record.rows import AgentEvent
 from reports.figures.diagram import MAX_STEPS, Diagram, fault_events, notes_on_omissions
 from reports.figures.explanation_drawing import Arrow, Drawing, ValueEvent
-from reports.model import ProtocolEvent, RunModel
+from reports.model import RunModel
 from reports.paxos.commitments import SentAt
 from reports.paxos.counterexample import counterexample
 from reports.paxos.explain import FAULT, NO_SLOT, PLAN_STEP, Commitment, Letters, Remark
+from reports.protocol import ProtocolEvent
 from reports.wording import ballot_name, shown
 
 MAX_MESSAGES = 80
@@ -46,7 +48,7 @@ def diagram(model: RunModel, violation: Violation) -> Diagram | None:
     events = sorted([*fault_events(model, lanes, steps), *steps, *durable], key=lambda event: event.time_ns)
     arrows = islice(_arrows(model, lanes, drawn, found.slots), MAX_MESSAGES)
     notes = notes_on_omissions(len(drawn), len(found.steps))
-    if not any(item.event.kind == "message" for item in model.protocol):
+    if not model.protocol.agents_with("message"):
         notes.append(NO_MESSAGES)
     return Diagram(Drawing(events, lanes, arrows=arrows), notes, found.letters.legend)
 
@@ -111,14 +113,14 @@ def _arrows(
     ``fate`` and ``sent_ns``, which is still on the record's clock and not relative to the start of the run.
     """
     ballots = {item.event.ballot for item in drawn if item.event.ballot is not None}
-    for item in model.protocol:
+
+    def is_relevant(row: AgentEvent) -> bool:
+        if not isinstance(row.extra, dict):
+            return False
+        return row.ballot in ballots if row.extra.get("name") in PHASE_1 else row.slot in slots
+
+    for item in model.protocol.steps("message", where=is_relevant):
         extra = item.event.extra
-        if item.event.kind != "message" or not isinstance(extra, dict):
-            continue
-        name = extra.get("name")
-        is_relevant = item.event.ballot in ballots if name in PHASE_1 else item.event.slot in slots
-        if not is_relevant:
-            continue
         source = extra.get("source", "")
         target = extra.get("target", "")
         if source not in lanes or target not in lanes or not isinstance(extra.get("sent_ns"), int):

@@ -22,7 +22,7 @@ from typing import NamedTuple
 import msgspec
 
 from harness.record.rows import Ballot, Command
-from reports.model import ProtocolEvent
+from reports.protocol import ProtocolEvent
 from reports.wording import ballot_name, command_text, shown, value_text
 
 FAULT = "fault"

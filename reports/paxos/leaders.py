@@ -87,7 +87,7 @@ def leaders(model: RunModel) -> Leaders:
         leaderships.append(
             Leadership(name, ballot, begin, end, x, width, label=ballot_name(ballot), duel=index in duelling)
         )
-    prepares = [item for item in model.protocol if item.event.kind == "prepare"]
+    prepares = list(model.protocol.steps("prepare"))
     attempts = tuple(
         Attempt(item.agent, GUTTER + item.time_ns * scale, ballot_name(item.event.ballot), item.time_ns)
         for item in prepares[:MAX_LEADERSHIPS]
@@ -101,10 +101,10 @@ def leaders(model: RunModel) -> Leaders:
 
 def traced_terms(model: RunModel) -> Iterator[Term]:
     transitions = []
-    for item in model.protocol:
+    for item in model.protocol.steps("leader", "step_down", "started", "stopped"):
         if item.event.kind == "leader":
             transitions.append(_Transition(item.time_ns, item.agent, item.event.ballot))
-        elif item.event.kind in ("step_down", "started", "stopped"):
+        else:
             transitions.append(_Transition(item.time_ns, item.agent))
     for fault, begin_ns, _ in model.fault_spans(0, model.duration_ns):
         if takes_down(fault.kind):

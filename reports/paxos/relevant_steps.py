@@ -5,14 +5,18 @@ A *step* is one event in the trace of an *agent* (a Paxos node). ``RunModel.prot
 ``steps_about_slots``. Otherwise use ``steps_before``.
 """
 
+from collections import deque
 from collections.abc import Iterable, Iterator
+from itertools import takewhile
 from operator import attrgetter
 
 import msgspec
 
 from harness.record.results import Violation
-from reports.model import ProtocolEvent, RunModel, run_time
+from harness.record.rows import AgentEvent
+from reports.model import RunModel, run_time
 from reports.paxos.explain import EXPLAINED
+from reports.protocol import ProtocolEvent
 
 CONTEXT_STEPS = 24
 """Steps shown before a violation that names no slot."""
@@ -47,13 +51,11 @@ def relevant_slots(model: RunModel, violation: Violation) -> tuple[int, ...]:
 
 def _slots_of_command(model: RunModel, client: int, seq: int) -> list[int]:
     """The slots whose value contains this command, once for each time that an agent learned them."""
-    value_ids = [
-        value_id
-        for value_id, commands in enumerate(model.values)
-        if any(command.client == client and command.seq == seq for command in commands)
-    ]
-    has_command = model.learned["value_id"].isin(value_ids)
-    return [int(slot) for slot in model.learned.loc[has_command, "slot"]]
+
+    def has_command(row: AgentEvent) -> bool:
+        return any(command.client == client and command.seq == seq for command in row.value or ())
+
+    return [step.event.slot for step in model.protocol.steps("chosen", where=has_command)]
 
 
 def steps_about_slots(model: RunModel, violation: Violation, slots: tuple[int, ...]) -> list[ProtocolEvent]:
@@ -61,7 +63,7 @@ def steps_about_slots(model: RunModel, violation: Violation, slots: tuple[int, .
     slot_kinds = SLOT_KINDS
     if violation.rule.startswith(_EXECUTION_RULES):
         slot_kinds = SLOT_KINDS | {"applied"}
-    in_slots = [step for step in model.protocol if step.event.slot in slots and step.event.kind in slot_kinds]
+    in_slots = list(model.protocol.steps(*slot_kinds, where=lambda row: row.slot in slots))
     if not in_slots:
         return []
     ballots = {step.event.ballot for step in in_slots if step.event.ballot is not None}
@@ -71,15 +73,16 @@ def steps_about_slots(model: RunModel, violation: Violation, slots: tuple[int, .
         # An agent may lose the slot in a restart, long after its last step there.
         end_ns = max(in_slots[-1].time_ns, detection_time_ns(model, violation))
 
-    def is_relevant(step: ProtocolEvent) -> bool:
-        event = step.event
-        if event.kind in slot_kinds:
-            return event.slot in slots
-        if event.kind in _ELECTION_KINDS:
-            return event.ballot in ballots and step.time_ns <= end_ns
-        return event.kind in _RESTART_KINDS and begin_ns <= step.time_ns <= end_ns
+    def is_relevant(row: AgentEvent) -> bool:
+        if row.kind in slot_kinds:
+            return row.slot in slots
+        time_ns = row.time_ns - model.started_ns
+        if row.kind in _ELECTION_KINDS:
+            return row.ballot in ballots and time_ns <= end_ns
+        return begin_ns <= time_ns <= end_ns
 
-    return list(_without_repeats(filter(is_relevant, model.protocol)))
+    steps = model.protocol.steps(*slot_kinds, *_ELECTION_KINDS, *_RESTART_KINDS, where=is_relevant)
+    return list(_without_repeats(steps))
 
 
 def _without_repeats(steps: Iterable[ProtocolEvent]) -> Iterator[ProtocolEvent]:
@@ -99,14 +102,15 @@ def _without_repeats(steps: Iterable[ProtocolEvent]) -> Iterator[ProtocolEvent]:
 def steps_before(model: RunModel, violation: Violation) -> list[ProtocolEvent]:
     """The last steps of the violation's agents, and the elections in which they gave their promise to another agent."""
     until_ns = run_time(model, violation.time_ns)
-    earlier = [step for step in model.protocol if step.time_ns <= until_ns and step.event.kind in _CONTEXT_KINDS]
-    own_steps = [step for step in earlier if step.agent in violation.agents][-CONTEXT_STEPS:]
+
+    def earlier(*kinds: str) -> Iterator[ProtocolEvent]:
+        return takewhile(lambda step: step.time_ns <= until_ns, model.protocol.steps(*kinds))
+
+    own_steps = deque((step for step in earlier(*_CONTEXT_KINDS) if step.agent in violation.agents), CONTEXT_STEPS)
     promised_ballots = {step.event.ballot for step in own_steps if step.event.kind == "promised"}
     elections = [
         step
-        for step in earlier
-        if step.agent not in violation.agents
-        and step.event.kind in ("prepare", "leader")
-        and step.event.ballot in promised_ballots
+        for step in earlier("prepare", "leader")
+        if step.agent not in violation.agents and step.event.ballot in promised_ballots
     ]
     return sorted([*own_steps, *elections[-CONTEXT_STEPS:]], key=attrgetter("time_ns"))

@@ -7,7 +7,6 @@ from collections.abc import Callable
 from itertools import product
 from pathlib import Path
 
-import numpy as np
 import pytest
 
 from harness.record.results import Verdict
@@ -141,20 +140,13 @@ def test_truncated_and_unknown_files_are_skipped_with_a_warning(make_run: MakeRu
 
 def test_empty_directory_loads_as_an_empty_run(tmp_path: Path) -> None:
     model = load(tmp_path)
-    assert model.operations.empty and model.learned.empty and model.faults == ()
+    assert model.operations.empty and not list(model.protocol) and model.faults == ()
     assert model.duration_ns > 0
 
 
 def test_missing_directory_raises(tmp_path: Path) -> None:
     with pytest.raises(NotADirectoryError, match="not a run directory"):
         load(tmp_path / "absent")
-
-
-def test_equal_values_share_an_id_and_different_ones_do_not(make_run: MakeRun) -> None:
-    model = load(make_run("agreement", operations=200))
-    per_slot = model.learned.groupby("slot")["value_id"].nunique()
-    assert per_slot[per_slot > 1].index.tolist() == [17]
-    assert np.all(model.learned["value_id"] < len(model.values))
 
 
 def test_every_kind_of_fault_has_a_colour() -> None:

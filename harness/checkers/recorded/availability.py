@@ -57,7 +57,7 @@ def availability_of(case: Case) -> Availability:
 def _node_events(case: Case) -> Iterator[NodeEvent]:
     if plugin_for(case.plan).traces_protocol:
         for (node, _), rows in (*case.decided.items(), *case.trace.items()):
-            yield from (NodeEvent(node, row) for row in rows if row.kind in RELEVANT_EVENTS)
+            yield from (NodeEvent(node, row) for row in rows.of_kinds(*RELEVANT_EVENTS))
 
 
 def check(case: Case) -> CheckResult:

@@ -187,8 +187,8 @@ def context_of(case: Case, begin_ns: int, end_ns: int) -> dict[str, Any]:
     leaders: list[dict[str, Any]] = [
         {"time_ns": row.time_ns, "agent": name, "ballot": row.ballot}
         for (name, _), rows in case.trace.items()
-        for row in rows
-        if row.kind == "leader" and row.time_ns <= end_ns
+        for row in rows.of_kinds("leader")
+        if row.time_ns <= end_ns
     ]
     leaders.sort(key=lambda leader: leader["time_ns"])
     before = [leader for leader in leaders if leader["time_ns"] < begin_ns]

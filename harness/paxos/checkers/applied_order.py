@@ -21,6 +21,7 @@ from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.paxos.checkers.memory_damage import DamagePeriods
 from harness.paxos.oracles.events import recovered_commit
+from harness.record.agent_events import AgentEvents
 from harness.record.results import CheckResult, Violation
 from harness.record.rows import AgentEvent
 
@@ -61,14 +62,14 @@ def check(case: Case) -> CheckResult:
     violations += _compare_states(states)
     violations.sort(key=lambda violation: violation.time_ns)
 
-    applied = sum(map(len, case.applied_rows.values()))
+    applied = sum(rows.counts["applied"] for rows in case.decided.values())
     stats = {"applied": applied, "states_compared": len(states)}
     summary = f"{applied} slots applied in order with equal outcomes, {len(states)} states compared"
     coverage = all_of(applied, "applied slots")
     return conclude(NAME, ABOUT, case, (), violations, summary, stats, coverage=coverage)
 
 
-def _misapplied(case: Case, learner: Learner, rows: list[AgentEvent]) -> Iterator[Violation]:
+def _misapplied(case: Case, learner: Learner, rows: AgentEvents) -> Iterator[Violation]:
     """Follow one learner's state through its events, and check that it takes the chosen values in order."""
 
     def violation(rule: str, row: AgentEvent, what: str) -> Violation:
@@ -112,8 +113,8 @@ def _names(*learners: Learner) -> tuple[str, ...]:
 
 def _compare_outcomes(case: Case, damaged: DamagePeriods) -> Iterator[Violation]:
     """Yield at most one violation per slot. The outcome is the ``extra`` of an ``applied`` row, if it was recorded."""
-    for slot, rows in case.applied_rows.items():
-        undamaged = [(learner, row) for learner, row in rows if not damaged.has(learner, row.time_ns)]
+    disputed = [slot for slot, rows in case.applied_rows.items() if len(rows) > 1]
+    for slot, undamaged in _undamaged_rows(case, disputed, damaged).items():
         if not undamaged:
             continue
         first, first_row = undamaged[0]
@@ -122,6 +123,20 @@ def _compare_outcomes(case: Case, damaged: DamagePeriods) -> Iterator[Violation]
             if row.extra != expected and row.extra is not None and expected is not None:
                 yield _outcomes_differ(slot, first, first_row, learner, row)
                 break
+
+
+def _undamaged_rows(
+    case: Case, slots: list[int], damaged: DamagePeriods
+) -> dict[int, list[tuple[Learner, AgentEvent]]]:
+    """For each of the slots, the learners that applied it with a sound state, and their rows."""
+    found: dict[int, list[tuple[Learner, AgentEvent]]] = {slot: [] for slot in slots}
+    if not slots:
+        return found
+    for learner, rows in case.decided.items():
+        for row in rows.of_kinds("applied"):
+            if row.slot in found and not damaged.has(learner, row.time_ns):
+                found[row.slot].append((learner, row))
+    return found
 
 
 def _outcomes_differ(slot: int, first: Learner, row: AgentEvent, second: Learner, other: AgentEvent) -> Violation:
@@ -145,11 +160,11 @@ def _skips(row: AgentEvent) -> str:
 def _reported_states(case: Case) -> Iterator[_State]:
     """Every state whose checksum is in the record. A node computes none for a snapshot of a large state."""
     for learner, rows in (*case.decided.items(), *case.trace.items()):
-        for row in rows:
-            if row.kind in ("snapshot", "installed", "restored"):
+        for row in rows.of_kinds(*_OCCASIONS):
+            if row.kind != "stopped":
                 slot = row.slot
                 checksum = row.extra
-            elif row.kind == "stopped" and isinstance(row.extra, dict):
+            elif isinstance(row.extra, dict):
                 slot = int(row.extra.get("commit", 0))
                 checksum = row.extra.get("state_digest")
             else:

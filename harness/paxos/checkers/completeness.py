@@ -79,13 +79,12 @@ def _votes_before_proposals(case: Case) -> Iterator[str]:
     proposed: dict[tuple[Ballot | None, int], tuple[int, str]] = {}
     """(ballot, slot) -> the time and the leader of its earliest proposal."""
     for (name, _), rows in case.trace.items():
-        for row in rows:
-            if row.kind == "propose":
-                key = row.ballot, row.slot
-                proposed[key] = min(proposed.get(key, (row.time_ns, name)), (row.time_ns, name))
+        for row in rows.of_kinds("propose"):
+            key = row.ballot, row.slot
+            proposed[key] = min(proposed.get(key, (row.time_ns, name)), (row.time_ns, name))
     for (name, _), rows in case.trace.items():
-        for row in rows:
-            if row.kind != "accepted" or (row.ballot, row.slot) not in proposed:
+        for row in rows.of_kinds("accepted"):
+            if (row.ballot, row.slot) not in proposed:
                 continue
             time_ns, leader = proposed[row.ballot, row.slot]
             if row.time_ns < time_ns:

@@ -92,7 +92,7 @@ def without_memory(case: Case) -> set[str]:
     last_incarnation = dict(sorted(case.trace))  # the keys are (name, incarnation), and the highest one wins
     lost = set()
     for name, incarnation in last_incarnation.items():
-        events = [row.kind for row in case.trace[name, incarnation] if row.kind in ("memory_lost", "rejoined")]
+        events = [row.kind for row in case.trace[name, incarnation].of_kinds("memory_lost", "rejoined")]
         if events and events[-1] == "memory_lost":
             lost.add(name)
     return lost & hit_by(case, *kinds_with(Trait.DAMAGES_DATA))
@@ -153,8 +153,8 @@ def excused(result: CheckResult, outside: list[str]) -> CheckResult:
 def _error_exits(case: Case) -> Iterator[tuple[str, int, Any]]:
     """(agent, incarnation, last row) of agents that ended with an error."""
     for (name, incarnation), rows in case.decided.items():
-        for row in rows:
-            if row.kind == "stopped" and isinstance(row.extra, dict) and "error" in row.extra:
+        for row in rows.of_kinds("stopped"):
+            if isinstance(row.extra, dict) and "error" in row.extra:
                 yield name, incarnation, row
 
 

@@ -77,7 +77,7 @@ def check(case: Case) -> CheckResult:
 
 def _trial_recoveries(case: Case) -> list[tuple[str, AgentEvent]]:
     """(agent, row) of each trial recovery, in order of time."""
-    trials = [(name, row) for (name, _), rows in case.decided.items() for row in rows if row.kind == "trial_recovery"]
+    trials = [(name, row) for (name, _), rows in case.decided.items() for row in rows.of_kinds("trial_recovery")]
     return sorted(trials, key=lambda trial: trial[1].time_ns)
 
 

@@ -19,6 +19,7 @@ from harness.paxos.checkers.registry import SIMULATED
 from harness.paxos.checkers.violations import problems_as_violations
 from harness.paxos.oracles.events import Floor, LastSlot, Outcome, Started, Unused
 from harness.paxos.oracles.oracle import handlers_of
+from harness.record.agent_events import AgentEvents
 from harness.record.results import Violation
 from harness.record.rows import AgentEvent, Ballot, FaultEvent, Operation, RecordedRun
 from nemesis.plan import Plan
@@ -167,7 +168,7 @@ def case_of(
     return case
 
 
-def _trace_rows(ledger: Ledger) -> dict[Learner, list[AgentEvent]]:
+def _trace_rows(ledger: Ledger) -> dict[Learner, AgentEvents]:
     """Rebuild the few trace rows that the final checks read: elections, lost disks and damaged states."""
     rows: dict[int, list[AgentEvent]] = {agent: [] for agent in ledger.names}
     for time_ns, agent in ledger.leaders:
@@ -176,13 +177,13 @@ def _trace_rows(ledger: Ledger) -> dict[Learner, list[AgentEvent]]:
         rows[agent].append(AgentEvent(_UNUSED_TIME, "memory_lost"))
     for time_ns, agent in ledger.damaged:
         rows[agent].append(AgentEvent(time_ns, "state_doubted"))
-    return {(name, _UNUSED_INCARNATION): rows[agent] for agent, name in ledger.names.items()}
+    return {(name, _UNUSED_INCARNATION): AgentEvents(rows[agent]) for agent, name in ledger.names.items()}
 
 
-def _final_position_rows(ledger: Ledger) -> dict[Learner, list[AgentEvent]]:
+def _final_position_rows(ledger: Ledger) -> dict[Learner, AgentEvents]:
     """One row for each learner, as if it had started with its final state. ``positions.final_positions`` reads them."""
     return {
-        (ledger.names[agent], incarnation): [AgentEvent(_UNUSED_TIME, "started", extra={"commit": slot})]
+        (ledger.names[agent], incarnation): AgentEvents([AgentEvent(_UNUSED_TIME, "started", extra={"commit": slot})])
         for agent, (incarnation, slot) in ledger.learner_positions()
     }
 

@@ -9,8 +9,7 @@ Some rules can be checked only during a simulation.
 The simulator writes their violations to the record, and they are read here.
 """
 
-from collections.abc import Iterator
-from itertools import repeat
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 import msgspec
@@ -19,6 +18,7 @@ from harness.checkers.case import MAX_VIOLATIONS, SEEN, TRUNCATED, Case
 from harness.checkers.coverage import all_of
 from harness.checkers.withholding import withheld
 from harness.paxos.oracles.all_oracles import OnlineOracles
+from harness.record.agent_events import in_time_order
 from harness.record.results import CheckResult, Verdict, Violation, limited
 from harness.record.rows import AgentEvent
 from harness.record.safety import safety_first
@@ -27,23 +27,21 @@ from nemesis.plan import changes_members
 NAME = "invariants"
 ABOUT = "Ballots, promises, votes and decisions obey the rules of Paxos at every traced step."
 NOT_SIMULATED = "these are the oracles that see every step of a simulated run"
-_BEFORE_DECISIONS, _DECISION, _AFTER_DECISIONS = range(3)
 
 
-class _Event(NamedTuple):
+class _Source(NamedTuple):
+    """One file of the record."""
+
     agent: int
     incarnation: int
-    row: AgentEvent
-    rank: int
-    """Orders the events that have the same time."""
+    folder: str
 
 
 def check(case: Case) -> CheckResult:
     oracles = _oracles(case)
     until_ns = _truncated_at_ns(case)
-    events = _events_in_order(case, until_ns)
-    situations = _replay(case, events, oracles)
-    stats = {"events": len(events), "judged_until_ns": until_ns, "situations": situations}
+    events, situations = _replay(case, _events_in_order(case, until_ns), oracles)
+    stats = {"events": events, "judged_until_ns": until_ns, "situations": situations}
 
     by_oracles = limited(oracles.violations, MAX_VIOLATIONS)
     notes = [row.evidence for row in case.faults if not row.is_planned and row.kind == SEEN]
@@ -57,8 +55,8 @@ def check(case: Case) -> CheckResult:
     if problems:
         why = f"the trace is incomplete ({problems[0]})"
         return withheld(CheckResult(NAME, Verdict.FAIL, why, tuple(by_oracles), stats, ABOUT), why, why)
-    summary = f"{len(events)} events obey every rule that can be checked in a record"
-    coverage = all_of(len(events), "traced events")
+    summary = f"{events} events obey every rule that can be checked in a record"
+    coverage = all_of(events, "traced events")
     return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT, coverage=coverage)
 
 
@@ -76,44 +74,51 @@ def _oracles(case: Case) -> OnlineOracles:
 
 def _truncated_at_ns(case: Case) -> int | None:
     """When the first trace reached its size limit. From then on, steps may be missing."""
-    last_rows = [rows[-1] for rows in case.trace.values() if rows]
+    last_rows = [rows.last for rows in case.trace.values() if rows.last]
     return min((row.time_ns for row in last_rows if row.kind == "bounded"), default=None)
 
 
-def _events_in_order(case: Case, until_ns: int | None) -> list[_Event]:
-    ids = {name: agent for agent, name in enumerate(case.roster.names)}
-    events = []
-    for ranks_of, files in ((_ranks_of_steps, case.trace), (_ranks_of_decisions, case.decided)):
-        for (name, incarnation), rows in files.items():
-            if name in ids:
-                for row, rank in zip(rows, ranks_of(rows), strict=True):
-                    if until_ns is None or row.time_ns < until_ns:
-                        events.append(_Event(ids[name], incarnation, row, rank))
-    events.sort(key=lambda event: (event.row.time_ns, event.rank))  # stable, so each file keeps its order
-    return events
-
-
-def _ranks_of_decisions(rows: list[AgentEvent]) -> Iterator[int]:
-    return repeat(_DECISION, len(rows))
-
-
-def _ranks_of_steps(rows: list[AgentEvent]) -> Iterator[int]:
+def _events_in_order(case: Case, until_ns: int | None) -> Iterator[tuple[_Source, AgentEvent]]:
     """Steps precede the decisions of the same time, except that new members follow from an applied slot."""
-    members_ns = None
-    for row in rows:
-        if row.kind == "members":
-            members_ns = row.time_ns
-        yield _AFTER_DECISIONS if row.time_ns == members_ns else _BEFORE_DECISIONS
+    ids = {name: agent for agent, name in enumerate(case.roster.names)}
+    files = [
+        (_Source(ids[name], incarnation, folder), rows)
+        for folder, events in (("trace", case.trace), ("decided", case.decided))
+        for (name, incarnation), rows in events.items()
+        if name in ids
+    ]
+    postponed: list[tuple[_Source, AgentEvent]] = []
+    """The steps of one time, from a ``members`` event on."""
+    for source, row in in_time_order(files):
+        if postponed and row.time_ns > postponed[0][1].time_ns:
+            yield from postponed
+            postponed.clear()
+        if until_ns is not None and row.time_ns >= until_ns:
+            return
+        if row.kind == "members" or (postponed and source == postponed[-1][0]):
+            postponed.append((source, row))
+        else:
+            yield source, row
+    yield from postponed
 
 
-def _replay(case: Case, events: list[_Event], oracles: OnlineOracles) -> list[str]:
-    """Feed all events to the oracles. Returns the coverage points that were reached before the final power cut."""
+def _replay(case: Case, events: Iterable[tuple[_Source, AgentEvent]], oracles: OnlineOracles) -> tuple[int, list[str]]:
+    """Feed all events to the oracles.
+
+    Returns their number, and the coverage points that were reached before the final power cut.
+    """
     cut_ns, _ = case.final_cut or (None, None)
+    log = case.log
     situations = None
-    for agent, incarnation, row, _ in events:
+    count = 0
+    for (agent, incarnation, _), row in events:
+        count += 1
         if situations is None and cut_ns is not None and row.time_ns >= cut_ns:
             situations = list(oracles.situations.all_reached())
-        oracles.observe(agent, incarnation, row.time_ns, row.kind, row.ballot, row.slot, row.value, row.extra)
+        value = row.value
+        if value and row.slot in log and log[row.slot].value == value:
+            value = log[row.slot].value  # the oracles keep values, and need no copies of their own
+        oracles.observe(agent, incarnation, row.time_ns, row.kind, row.ballot, row.slot, value, row.extra)
     if situations is None:
         situations = list(oracles.situations.all_reached())
-    return situations
+    return count, situations

@@ -140,15 +140,12 @@ def _gap(case: Case) -> Iterable[Violation]:
 
 def _late_elections(case: Case, healed_ns: int) -> Iterable[Violation]:
     """Elections long after the heal, which mean that a healthy leader was deposed."""
-    leaders = sorted(
-        (row.time_ns, name) for (name, _), rows in case.trace.items() for row in rows if row.kind == "leader"
-    )
+    leaders = sorted((row.time_ns, name) for (name, _), rows in case.trace.items() for row in rows.of_kinds("leader"))
     # A leader with damaged memory steps down when that is detected, which may be after the heal.
     noticed = [
         row.time_ns
         for rows in (*case.trace.values(), *case.decided.values())
-        for row in rows
-        if row.kind in ("state_damaged", "state_doubted")
+        for row in rows.of_kinds("state_damaged", "state_doubted")
     ]
     settled_ns = max([healed_ns, *noticed]) + SETTLED_TIMEOUTS * case.plan.timing.election_timeout_ns
     # Ignore the very end, when agents that were left broken return with stale state.

@@ -19,7 +19,7 @@ from harness.checkers.agreed_log import Entry, Learner
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.model import KNOWN, KeyValueModel, Outcome, difference
-from harness.record.rows import AgentEvent
+from harness.record.agent_events import AgentEvents
 
 REPAIRS = frozenset({"state_damaged", "installed"})
 """The events that replace a damaged state."""
@@ -131,9 +131,10 @@ def _is_cached_answer(call: Call, damage: dict[str, Any]) -> bool:
 class DamagePeriods:
     """The periods in which a learner's state was damaged, according to the record."""
 
-    def __init__(self, decided: dict[Learner, list[AgentEvent]]) -> None:
+    def __init__(self, decided: dict[Learner, AgentEvents]) -> None:
         self._times: dict[Learner, tuple[int, int]] = {}
-        for learner, rows in decided.items():
+        for learner, events in decided.items():
+            rows = list(events.of_kinds("state_rotted", *REPAIRS))
             begun = next((index for index, row in enumerate(rows) if row.kind == "state_rotted"), None)
             if begun is not None:
                 repaired = (row.time_ns for row in rows[begun:] if row.kind in REPAIRS)

@@ -12,12 +12,13 @@ from dataclasses import dataclass, field
 from operator import attrgetter, itemgetter
 
 from harness.checkers.case import Case
+from harness.record.agent_events import AgentEvents
 from harness.record.conditions import Conditions
 from harness.record.fault_reach import CLIENTS, NodeEvent, Obstacle, exits_ns
 from harness.record.majority import ConditionsOverTime
 from harness.record.outage_causes import Cause
 from harness.record.periods import Period
-from harness.record.rows import AgentEvent, Ballot
+from harness.record.rows import Ballot
 from nemesis.faults import KINDS
 
 RESEND_INTERVALS = 2
@@ -59,13 +60,13 @@ class PaxosWitness:
         self._campaigns.sort()
         self._note_completions()
         self._won = sorted((term for term in self._terms if term.won_ns is not None), key=attrgetter("ballot"))
-        cut_ns = [rows[-1].time_ns for rows in case.trace.values() if rows and rows[-1].kind == "bounded"]
+        cut_ns = [rows.last.time_ns for rows in case.trace.values() if rows.last and rows.last.kind == "bounded"]
         self._traced_until_ns = min(cut_ns, default=case.ended_ns) if self._terms or self._campaigns else 0
         self._events_ns = sorted(self._event_times_ns())
 
     # -- reading the record --------------------------------------------------------------------------------------------
 
-    def _read_decisions(self, node: str, rows: list[AgentEvent]) -> None:
+    def _read_decisions(self, node: str, rows: AgentEvents) -> None:
         applied = self._applied[node]
         for row in rows:
             if row.kind in ("applied", "installed"):
@@ -74,7 +75,7 @@ class PaxosWitness:
                 self._starts_ns[node].append(row.time_ns)
                 applied.append((row.time_ns, row.extra.get("commit", 0) if isinstance(row.extra, dict) else 0))
 
-    def _read_trace(self, node: str, rows: list[AgentEvent]) -> None:
+    def _read_trace(self, node: str, rows: AgentEvents) -> None:
         """Read the trace of one incarnation, or the simulator's trace of the network."""
         term = None
         for row in rows:
@@ -104,8 +105,8 @@ class PaxosWitness:
             if inherited := [slot for slot in term.proposed_ns if slot < term.first_free_slot]:
                 votes_ns[term.ballot, max(inherited)] = []
         for rows in self._case.trace.values():
-            for row in rows:
-                if row.kind == "accepted" and (row.ballot, row.slot) in votes_ns:
+            for row in rows.of_kinds("accepted"):
+                if (row.ballot, row.slot) in votes_ns:
                     votes_ns[row.ballot, row.slot].append(row.time_ns)
         quorum = self._case.roster.quorum
         accepted_ns = {ballot: sorted(times_ns)[quorum - 1 :] for (ballot, _), times_ns in votes_ns.items()}
@@ -144,7 +145,7 @@ class PaxosWitness:
 
     def _stops(self) -> list[NodeEvent]:
         decided = self._case.decided.items()
-        return [NodeEvent(node, rows[-1]) for (node, _), rows in decided if rows and rows[-1].kind == "stopped"]
+        return [NodeEvent(node, rows.last) for (node, _), rows in decided if rows.last and rows.last.kind == "stopped"]
 
     def changes_ns(self, outage: Period, timeline: ConditionsOverTime) -> Iterator[int]:
         begin_ns, end_ns = outage

@@ -2,7 +2,7 @@
 
 from harness.checkers.case import Case
 from harness.paxos.oracles.events import recovered_commit
-from harness.record.rows import AgentEvent
+from harness.record.agent_events import AgentEvents
 
 
 def final_positions(case: Case) -> dict[str, int]:
@@ -14,7 +14,7 @@ def final_positions(case: Case) -> dict[str, int]:
     return {name: position_after(case.decided[name, last]) for name, last in last_incarnation.items()}
 
 
-def position_after(rows: list[AgentEvent]) -> int:
+def position_after(rows: AgentEvents) -> int:
     """The last slot that the state covers after these rows of one incarnation."""
     position = 0
     for row in rows:

@@ -58,5 +58,5 @@ def counts(case: Case) -> dict[str, Any]:
         "no_ops": sum(not chosen.value for chosen in case.log.values()),
         "executed": len(case.executions),
         "incarnations": dict(sorted(Counter(name for name, _ in case.decided).items())),
-        "leaders": sum(row.kind == "leader" for rows in case.trace.values() for row in rows),
+        "leaders": sum(rows.counts["leader"] for rows in case.trace.values()),
     }

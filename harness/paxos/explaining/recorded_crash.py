@@ -14,7 +14,7 @@ def recorded_crash(model: RunModel, violation: Violation) -> Account:
         return Account()
     agent = violation.agents[0]
     time_ns = run_time(model, violation.time_ns)
-    incarnations = (step.incarnation for step in model.protocol if (step.agent, step.time_ns) == (agent, time_ns))
+    incarnations = (step.incarnation for step in model.protocol.between(time_ns, time_ns) if step.agent == agent)
     try:
         log = (model.directory / "logs" / f"{agent}.{next(incarnations, 1)}.log").read_text(errors="replace")
     except OSError:

@@ -1,19 +1,48 @@
 """What the trace alone shows of a lack of progress. A run on real processes has recorded neither messages nor memory."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator
+from itertools import takewhile
 
 from harness.paxos.explaining.account import Account
 from harness.paxos.explaining.phrases import STAGES, step_text, stopped_at, wait_sentences
 from harness.paxos.explaining.recorded_steps import traced_at
+from harness.record.agent_events import Condition
 from harness.record.explanation import Event
 from harness.record.results import Violation
-from harness.record.rows import client_name
+from harness.record.rows import AgentEvent, client_name
 from harness.text.lists import joined
 from harness.text.times import instant
-from reports.model import ProtocolEvent, RunModel, run_time
+from reports.model import RunModel, run_time
+from reports.protocol import ProtocolEvent
 from reports.wording import ballot_name, count
 
 _ROLE_KINDS = ("started", "stopped", "prepare", "leader", "step_down")
+
+
+class _Past:
+    """The steps before some time, and the last ones of each agent's last incarnation."""
+
+    def __init__(self, model: RunModel, until_ns: int) -> None:
+        self._protocol = model.protocol
+        self._until_ns = until_ns
+        self._incarnation: dict[str, int] = {}
+        self._last_role: dict[tuple[str, int], ProtocolEvent] = {}
+        self._last_applied: dict[tuple[str, int], ProtocolEvent] = {}
+        for step in self.steps():
+            self._incarnation[step.agent] = step.incarnation
+            if step.event.kind in _ROLE_KINDS:
+                self._last_role[step.agent, step.incarnation] = step
+            elif step.event.kind in ("applied", "installed"):
+                self._last_applied[step.agent, step.incarnation] = step
+
+    def steps(self, *kinds: str, where: Condition | None = None) -> Iterator[ProtocolEvent]:
+        return takewhile(lambda step: step.time_ns < self._until_ns, self._protocol.steps(*kinds, where=where))
+
+    def role(self, agent: str) -> ProtocolEvent | None:
+        return self._last_role.get((agent, self._incarnation.get(agent, 0)))
+
+    def applied(self, agent: str) -> ProtocolEvent | None:
+        return self._last_applied.get((agent, self._incarnation.get(agent, 0)))
 
 
 def recorded_stall(model: RunModel, violation: Violation) -> Account:
@@ -22,14 +51,10 @@ def recorded_stall(model: RunModel, violation: Violation) -> Account:
     until_ns = run_time(model, violation.time_ns)
     if violation.slot is None:
         until_ns = min([until_ns, *cuts_ns])
-    steps = [step for step in model.protocol if step.time_ns < until_ns]
+    past = _Past(model, until_ns)
     account = Account()
-    _add_request(account, model, violation, steps)
-    waits = []
-    for agent in model.agents:
-        own_steps = [step for step in steps if step.agent == agent]
-        restarts = [step for step in own_steps if step.incarnation == own_steps[-1].incarnation]
-        waits += [(agent, text) for text in _waits(account, restarts, steps)]
+    _add_request(account, model, violation, past)
+    waits = [(agent, text) for agent in model.agents for text in _waits(account, agent, past)]
     account.summary += [f"At {instant(until_ns)}, {sentence}" for sentence in wait_sentences(waits)]
     return account
 
@@ -40,7 +65,7 @@ def _add(account: Account, step: ProtocolEvent, more: str = "") -> None:
         account.events.append(event)
 
 
-def _add_request(account: Account, model: RunModel, violation: Violation, steps: Sequence[ProtocolEvent]) -> None:
+def _add_request(account: Account, model: RunModel, violation: Violation, past: _Past) -> None:
     """The violation's last operation, or else the last one that failed."""
     if violation.operations:
         process = violation.operations[-1]["process"]
@@ -53,11 +78,11 @@ def _add_request(account: Account, model: RunModel, violation: Violation, steps:
         process = int(failed["process"].iloc[-1])
         seq = int(failed["seq"].iloc[-1])
     request = f"Operation {seq} of client {client_name(process)}"
-    carrying = [
-        step
-        for step in steps
-        if step.event.kind in STAGES and any((one.client, one.seq) == (process, seq) for one in step.event.value or ())
-    ]
+
+    def carries_it(row: AgentEvent) -> bool:
+        return any((one.client, one.seq) == (process, seq) for one in row.value or ())
+
+    carrying = list(past.steps(*STAGES, where=carries_it))
     if not carrying:
         account.summary.append(f"{request} stopped before phase 2: no leader proposed it.")
         return
@@ -68,47 +93,42 @@ def _add_request(account: Account, model: RunModel, violation: Violation, steps:
     _add(account, furthest[-1])
 
 
-def _waits(account: Account, own_steps: Sequence[ProtocolEvent], steps: Sequence[ProtocolEvent]) -> list[str]:
-    """``own_steps`` are those of the agent's last incarnation."""
-    role = next((step for step in reversed(own_steps) if step.event.kind in _ROLE_KINDS), None)
+def _waits(account: Account, agent: str, past: _Past) -> list[str]:
+    role = past.role(agent)
     if role is None:
         return ["has taken no step"]
     _add(account, role)
     if role.event.kind == "stopped":
         return ["has exited"]
-    waits = [_role_text(account, role, own_steps, steps)]
-    applied = [step for step in own_steps if step.event.kind in ("applied", "installed")]
-    if applied:
-        slot = applied[-1].event.slot
-        furthest = max(step.event.slot for step in steps if step.event.kind in ("chosen", "installed"))
+    waits = [_role_text(account, role, past)]
+    if applied := past.applied(agent):
+        slot = applied.event.slot
+        furthest = max(step.event.slot for step in past.steps("chosen", "installed"))
         lag = f", and lacks slot {slot + 1}, although slot {furthest} is chosen" if furthest > slot else ""
         waits.append(f"has applied {count(slot, 'slot')}{lag}")
-        _add(account, applied[-1], ", its last")
+        _add(account, applied, ", its last")
     return waits
 
 
-def _role_text(
-    account: Account, role: ProtocolEvent, own_steps: Sequence[ProtocolEvent], steps: Sequence[ProtocolEvent]
-) -> str:
+def _role_text(account: Account, role: ProtocolEvent, past: _Past) -> str:
     ballot = role.event.ballot
     if role.event.kind == "prepare":
-        promised = _agents(steps, "promised", ballot, 0)
+        promised = _agents(past, "promised", ballot, 0)
         return f"waits for promises for ballot {ballot_name(ballot)} ({promised} promised)"
     if role.event.kind != "leader":
         return f"has begun no phase 1 since it {'started' if role.event.kind == 'started' else 'stepped down'}"
-    chosen = {step.event.slot for step in steps if step.event.kind == "chosen"}
-    proposals = [step for step in own_steps if step.event.kind == "propose" and step.event.ballot == ballot]
+    chosen = {step.event.slot for step in past.steps("chosen")}
+    in_ballot = past.steps("propose", where=lambda row: row.ballot == ballot)
+    proposals = (step for step in in_ballot if (step.agent, step.incarnation) == (role.agent, role.incarnation))
     undecided = next((step for step in proposals if step.event.slot not in chosen), None)
     if undecided is None:
         return f"leads ballot {ballot_name(ballot)}, and has no slot in flight"
     _add(account, undecided, ", which is still undecided")
     slot = undecided.event.slot
-    voted = _agents(steps, "accepted", ballot, slot)
+    voted = _agents(past, "accepted", ballot, slot)
     return f"leads ballot {ballot_name(ballot)}, and waits for votes in slot {slot} ({voted} voted)"
 
 
-def _agents(steps: Sequence[ProtocolEvent], kind: str, ballot: object, slot: int) -> str:
-    names = {
-        step.agent for step in steps if (step.event.kind, step.event.ballot, step.event.slot) == (kind, ballot, slot)
-    }
+def _agents(past: _Past, kind: str, ballot: object, slot: int) -> str:
+    names = {step.agent for step in past.steps(kind, where=lambda row: (row.ballot, row.slot) == (ballot, slot))}
     return joined(sorted(names)) or "nobody"

@@ -8,10 +8,11 @@ from harness.record.explanation import Event
 from harness.record.results import Violation
 from harness.text.lists import joined
 from harness.text.times import instant
-from reports.model import ProtocolEvent, RunModel, run_time
+from reports.model import RunModel, run_time
 from reports.paxos.counterexample import Counterexample, counterexample
 from reports.paxos.explain import FAULT, PLAN_STEP, VERDICT
 from reports.paxos.relevant_steps import SLOT_KINDS
+from reports.protocol import ProtocolEvent
 from reports.wording import ballot_name
 
 MAX_VALUES = 3

@@ -16,8 +16,9 @@ from harness.record.merged import step_text
 from harness.record.results import Violation
 from harness.record.store import NETWORK
 from harness.workloads.specified.calls import is_call
-from reports.model import ProtocolEvent, RunModel, run_time
+from reports.model import RunModel, run_time
 from reports.pages.sections.operations import operation_rows
+from reports.protocol import ProtocolEvent
 from reports.wording import value_text
 
 MAX_LINES = 400
@@ -79,7 +80,7 @@ def log_view(model: RunModel, violation: Violation) -> LogView | None:
         lines = [line for line in model.logs.lines if begin <= line.time_ns <= end]
         weights = classify_lines(model, violation, lines)
     else:
-        steps = [step for step in model.protocol if begin <= step.time_ns <= end and step.agent != NETWORK]
+        steps = [step for step in model.protocol.between(begin, end) if step.agent != NETWORK]
         lines = [LogLine(step.time_ns, step.agent, step_text(step.event, value_text)) for step in steps]
         weights = [_weight_of_step(step, violation) for step in steps]
     if not lines:

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from harness.errors import UserError
+from harness.record.agent_events import agent_events
 from harness.record.rows import AgentEvent, FaultEvent, Operation, RecordedRun, client_name
 from harness.record.store import (
     environment,
@@ -129,8 +130,8 @@ def test_in_memory_rows_are_written_in_the_format_of_a_real_run(tmp_path: Path) 
     run = RecordedRun(tmp_path)
     assert run.history() == history
     assert run.faults() == faults
-    assert run.agent_events("decided") == {("r0", 1): [events[0], events[2]]}
-    assert run.agent_events("trace") == {("r0", 1): [events[1]]}
+    assert list(agent_events(run, "decided")["r0", 1]) == [events[0], events[2]]
+    assert list(agent_events(run, "trace")["r0", 1]) == [events[1]]
     assert run.torn == []
 
 

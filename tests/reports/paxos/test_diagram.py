@@ -7,17 +7,19 @@ from pathlib import Path
 
 import pytest
 
+from harness.record.agent_events import AgentEvents
 from harness.record.explanation import Event
 from harness.record.results import Violation
 from harness.record.rows import AgentEvent, Ballot, Command
 from reports.figures.diagram import MAX_STEPS, Diagram
 from reports.figures.explanation_drawing import Arrow, Drawing
 from reports.loading import load
-from reports.model import ProtocolEvent, RunModel, run_time
+from reports.model import RunModel, run_time
 from reports.pages.run_page import violations
 from reports.pages.sections.operations import operation_diagram, operation_text
 from reports.paxos.diagram import NO_MESSAGES, diagram
 from reports.paxos.explain import Reader, Remark
+from reports.protocol import Protocol, ProtocolEvent
 
 MakeRun = Callable[..., Path]
 A = (Command(0, 0, 0, "write", "k", "a"),)
@@ -174,11 +176,10 @@ def test_fault_step_shows_its_number_and_description() -> None:
 
 def test_diagram_size_is_limited(make_run: MakeRun) -> None:
     model = load(make_run("agreement", operations=200))
-    more = [
-        ProtocolEvent(model.duration_ns - 500 + number, "a0", 1, AgentEvent(0, "accepted", (9 + number, 0), 17, A))
-        for number in range(200)
-    ]
-    crowded = RunModel(**{**vars(model), "protocol": (*model.protocol, *more)})
+    end_ns = model.started_ns + model.duration_ns
+    more = [AgentEvent(end_ns - 500 + number, "accepted", (9 + number, 0), 17, A) for number in range(200)]
+    files = [*model.protocol.files, (("a0", 1), AgentEvents(more))]
+    crowded = RunModel(**{**vars(model), "protocol": Protocol(files, model.started_ns)})
     found = diagram(crowded, _violation(model))
     assert found is not None
     assert len(_events(found)) <= MAX_STEPS

@@ -40,6 +40,7 @@ import contextlib
 from collections.abc import Callable
 from functools import partial
 from math import floor
+from pathlib import Path
 from typing import Any, TypedDict, Unpack
 
 from harness.paxos.backends.sent_kinds import SENT_KINDS
@@ -77,6 +78,8 @@ class Options(TypedDict, total=False):
 
     record: bool
     """Keep in memory the rows that a real run would write to its run directory."""
+    record_in: Path | None
+    """With ``record``: move the agents' events to this run directory as they come. The last ones stay in memory."""
     oracles: bool
     """Run the invariant checks at every step. True by default."""
     as_recorded: bool

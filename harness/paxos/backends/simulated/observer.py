@@ -5,6 +5,7 @@ The digest is a hash of every delivery and every protocol step, so it shows whet
 
 import hashlib
 from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
 from typing import Any, NamedTuple
 
 import msgspec
@@ -20,6 +21,7 @@ from harness.paxos.oracles.oracle import Handler, ignore, in_turn
 from harness.paxos.system import agent_specs, agents_playing
 from harness.record.results import Violation
 from harness.record.rows import AgentEvent, FaultEvent, Operation
+from harness.record.store import add_events
 from nemesis.plan import CLOCK_DRIFT, Plan, changes_members
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_BALLOT, AnyMessage
 from paxos_impl.storage.log import LogCorrupted
@@ -30,6 +32,8 @@ NETWORK = ("network", 0)
 """The key of the network's events in a recorded trace. It has the same form as an agent's key: (name, incarnation)."""
 NEVER_NS = 1 << 56
 """The timeouts that the oracles are given for a plan with steps. Its time means nothing, so no deadline may pass."""
+DIGEST_BLOCKS_PER_WRITE = 128
+"""With ``record_in``, the events are written after this many blocks of the digest: some thousands at a time."""
 
 
 class Recording(msgspec.Struct):
@@ -40,6 +44,14 @@ class Recording(msgspec.Struct):
     events: dict[tuple[str, int], list[AgentEvent]] = {}
     clients: dict[int, int] = {}
     """Maps each process number in the history to its logical client."""
+
+    def move_events(self, directory: Path, now_ns: int) -> None:
+        """Append the events to their files. Messages that are still under way stay, so that their file is sorted."""
+        due = {writer: [row for row in rows if row.time_ns <= now_ns] for writer, rows in self.events.items() if rows}
+        add_events(directory, due)
+        for writer in due:
+            rows = self.events[writer]
+            rows[:] = [row for row in rows if row.time_ns > now_ns]  # in place, because the agent's trace holds it
 
 
 class Membership(NamedTuple):
@@ -99,6 +111,7 @@ class Observer:
         loop: EventLoop,
         *,
         record: bool = False,
+        record_in: Path | None = None,
         oracles: bool = True,
         as_recorded: bool = False,
         stop_at_first: bool = False,
@@ -111,6 +124,8 @@ class Observer:
         self.as_recorded = as_recorded
         self.stop_at_first = stop_at_first
         self.recording = Recording() if record else None
+        self._record_in = record_in
+        self._digest_blocks = 0
         self.history: list[Operation] = [] if self.recording is None else self.recording.history
         self.commands = 0
         """The number of operations that succeeded."""
@@ -191,6 +206,9 @@ class Observer:
         if self.notes is not None:
             self.notes.extend(msgspec.to_builtins(self.block))
         self.block.clear()
+        self._digest_blocks += 1
+        if self.recording and self._record_in and self._digest_blocks % DIGEST_BLOCKS_PER_WRITE == 0:
+            self.recording.move_events(self._record_in, self._loop.now_ns)
 
     def record_operation(self, operation: Operation) -> None:
         if operation.type == "ok":

@@ -8,6 +8,7 @@ from harness.paxos.backends.processes.ledger import SyncLedger
 from harness.paxos.backends.processes.observed_disk import ObservedDisk
 from harness.paxos.backends.processes.panel import PANEL_BYTES, Panel, Word
 from harness.paxos.backends.processes.recorder import AgentRecorder
+from harness.record.agent_events import agent_events
 from harness.record.rows import RecordedRun
 from nemesis.plan import SECOND
 
@@ -35,5 +36,5 @@ def test_stall_is_the_real_sync_without_the_injected_delay(tmp_path, monkeypatch
     finally:
         disk.uninstall()
     recorder.flush()
-    [row] = RecordedRun(tmp_path).agent_events("trace")["r0", 1]
+    [row] = agent_events(RecordedRun(tmp_path), "trace")["r0", 1]
     assert (row.kind, row.time_ns, row.extra) == ("disk_stall", 12 * SECOND, 2 * SECOND)
