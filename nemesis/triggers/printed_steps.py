@@ -123,8 +123,9 @@ def words_of(target: str) -> list[str]:
 
 def stops_for(event: str) -> set[str]:
     """What must be watched beside ``STEP``, so that the event is seen at once."""
-    kind = LEARNED if event == STEP + NEXT_LEARNER else pattern_for(event)
-    return {EACH + kind} if kind else set()
+    if not is_step(event) or event.removeprefix(STEP) in (FIRST_LEARNER, DECIDED, *OF_MESSAGES):
+        return set()
+    return {EACH + (pattern_for(event) or LEARNED)}
 
 
 def pattern_for(event: str) -> str:
