@@ -104,7 +104,7 @@ def test_repeat_all_option_reruns_every_run(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_fail_fast_ends_a_campaign_at_its_first_failure(tmp_path: Path) -> None:
     result = campaign(tmp_path, StandIn(every_third_fails), 9, fail_fast=True)
-    assert (result.runs, result.failures, result.reruns) == (1, 1, 1)
+    assert (result.runs, result.failures, result.reruns, result.abandoned) == (1, 1, 0, 0)
 
 
 @pytest.mark.slow
