@@ -271,11 +271,11 @@ def campaign(
     first = make_task(seed).make_plan()
     system = named_system(first)
     _bind_memory_to_system(start, Path(system.name).name)
+    warn_of_limits(first, backend, listener)  # this imports the backend, which the trial's process then inherits
     trial, preflight_notes = preparation or _prepare(first, start.given, backend, store, listener, clock)
     if trial.options:
         fitted = start.given | trial.options | {"progress": start.memory.search.explored.progress}
         make_task = task_maker(start.system, fitted, listener, backend=backend, campaign=True)
-    warn_of_limits(first, backend, listener)
     jobs = jobs or default_jobs(runner, cluster)
 
     def progress(state: CampaignState) -> None:

@@ -5,7 +5,6 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from operator import attrgetter
 from pathlib import Path
-from typing import NamedTuple
 
 import msgspec
 
@@ -15,7 +14,7 @@ _SENT = attrgetter("sent_ns")
 _ARRIVED = attrgetter("arrived_ns")
 
 
-class Transmission(NamedTuple):
+class Transmission(msgspec.Struct, frozen=True, gc=False):
     """The bytes of one send to one node. Times count from the start of the load."""
 
     sent_ns: int

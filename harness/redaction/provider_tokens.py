@@ -15,16 +15,17 @@ _FORMS = {
     ("SG.",): r"[\w-]{20,}\.[\w-]{30,}",
     ("AKIA", "ASIA"): "[A-Z0-9]{16}(?![A-Za-z0-9])",
 }
-_PATTERNS = [
+_PATTERNS = {
     # The boundary is checked after the prefix, because a pattern that begins with a literal is found much faster.
-    re.compile(rf"{literal}(?<![A-Za-z0-9]{literal}){rest}", re.ASCII)
+    prefix: re.compile(rf"{re.escape(prefix)}(?<![A-Za-z0-9]{re.escape(prefix)}){rest}", re.ASCII)
     for prefixes, rest in _FORMS.items()
-    for literal in map(re.escape, prefixes)
-]
+    for prefix in prefixes
+}
 JSON_WEB_TOKEN = re.compile(r"(?<![\w-])eyJ[\w-]{8,}\.eyJ[\w-]{8,}\.[\w-]{16,}", re.ASCII)
 """It counts in settings, but not in logs, because a system under test may issue one for each request."""
 
 
 def provider_tokens_in(text: str) -> Iterator[re.Match[str]]:
-    for pattern in _PATTERNS:
-        yield from pattern.finditer(text)
+    for prefix, pattern in _PATTERNS.items():
+        if all(character in text for character in prefix):  # a search for one character is many times as fast
+            yield from pattern.finditer(text)

@@ -15,7 +15,7 @@ from typing import NamedTuple
 from harness.checkers.case import Case
 from harness.consensus.checkers.ballot_owners import proposers_of
 from harness.consensus.checkers.printed_record import ConsensusRecord, Step, record_of
-from harness.record.arrivals import Arrivals, read_transmissions
+from harness.consensus.checkers.recorded_messages import arrivals_in
 from harness.record.rows import NO_NODE
 from harness.record.terms import Term
 from nemesis.targets import majority_size
@@ -104,7 +104,7 @@ def _has_one_source_by_design(record: ConsensusRecord, sources: dict[str, list[s
 
 def _senders(case: Case, record: ConsensusRecord, steps: Sequence[Step]) -> dict[str, str]:
     """Ballot -> the node that has sent its requests. Only virtual time records that."""
-    arrivals = Arrivals(read_transmissions(case.run.directory, case.started_ns))
+    arrivals = arrivals_in(case)
     if not any(arrivals.received(step.line.node, step.time_ns, limit=1) for step in steps):
         return {}
     return proposers_of(steps, arrivals, record.declared.takers, record.declared.takers)

@@ -15,6 +15,7 @@ from harness.consensus.checkers.ballot_owners import proposers_of
 from harness.consensus.checkers.mistake_opportunities import Electorate, Observed, count_exposures
 from harness.consensus.checkers.printed_record import ConsensusRecord, Step, record_of
 from harness.consensus.checkers.reached_states import reached_states
+from harness.consensus.checkers.recorded_messages import arrivals_in
 from harness.consensus.checkers.replaced_files import count_replaced_files
 from harness.consensus.checkers.skips import count_skips
 from harness.consensus.checkers.step_order.best_evidence import timelines_of, uncertainty_in
@@ -22,7 +23,7 @@ from harness.consensus.checkers.suspicious_steps import descents_in
 from harness.consensus.checkers.vote_requests import VoteRequests
 from harness.consensus.system import NOTE
 from harness.record import situations
-from harness.record.arrivals import Arrivals, read_transmissions
+from harness.record.arrivals import Arrivals
 from harness.record.periods import Period
 from harness.record.rows import NO_NODE
 from nemesis.faults import Trait, has_trait
@@ -68,8 +69,7 @@ class _Election:
     @cached_property
     def arrivals(self) -> Arrivals | None:
         """None in real time, and if the agents have exchanged no message between nodes."""
-        case = self._case
-        arrivals = Arrivals(read_transmissions(case.run.directory, case.started_ns))
+        arrivals = arrivals_in(self._case)
         nodes = self._record.declared.roles
         is_seen = any(one.source != one.target and one.source in nodes and one.target in nodes for one in arrivals.all)
         return arrivals if is_seen else None

@@ -31,7 +31,7 @@ from nemesis.faults.verify import VERIFY
 from nemesis.plan import SECOND, Plan
 
 TOTALS_S = 1.0
-TOTALS_SHARE = 0.02
+TOTALS_SHARE = 0.005
 """The progress display reads all logs, and may take this share of the time."""
 
 

@@ -6,6 +6,7 @@ where the harness learns whom an agent is answering, without reading any message
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import cache
 from typing import Any, Protocol
 
 from nemesis.faults.active_links import Links
@@ -17,6 +18,8 @@ WireRow = list[Any]
 """A message in the record: its kind, the times at which it was sent and has arrived, and more."""
 ARRIVAL = 2
 _LaneKey = tuple[Party, Party, object]
+_party = cache(Party)
+"""Most steps and messages name the same few, and an object that recurs is pickled once."""
 
 
 class _Scheduler(Protocol):
@@ -78,7 +81,7 @@ class Arrivals:
         """Each is called once, when a partition next ends."""
 
     def party(self, node: int, pid: int) -> Party:
-        return Party(node, pid if self._by_process and node != CLIENTS else 0)
+        return _party(node, pid if self._by_process and node != CLIENTS else 0)
 
     def senders(self, party: Party) -> tuple[Party, ...]:
         senders = self._senders.get(party, self._senders.get(None, ()))
