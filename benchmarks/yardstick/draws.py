@@ -19,10 +19,13 @@ import click
 import msgspec
 
 from benchmarks.mutation.edits import Mutant
-from benchmarks.yardstick.harm import Simulated, judge
+from benchmarks.yardstick.harm import MAX_RUNS, Simulated, judge
 from benchmarks.yardstick.program import PROGRAMS, Program
 from benchmarks.yardstick.simulator import Harm
 from harness.files import write_atomically
+
+STALL_PATIENCE = 60
+"""The runs within which a mutant must fail once only stalls are wanted. They are rare, and nearly all show that soon."""
 
 Line = TypeVar("Line")
 
@@ -57,8 +60,8 @@ def draw(folder: Path, each: int, seed: int, excluded: Sequence[Candidate]) -> N
     drawn = {}
     for program in PROGRAMS.values():
         program.write(folder / f"{program.name}-control")
-        candidates = _candidates(program, seed, {other.digest for other in excluded}, folder / "candidates.jsonl")
-        for number, (mutant, candidate) in enumerate(_first_harmful(program, candidates, each), 1):
+        mutants = _shuffled(program, seed, {other.digest for other in excluded})
+        for number, (mutant, candidate) in enumerate(_first_harmful(program, mutants, each, folder), 1):
             name = f"{program.name}-{number:02}"
             program.write(folder / name, mutant)
             (folder / name / "edit.patch").write_text(mutant.patch())
@@ -66,34 +69,37 @@ def draw(folder: Path, each: int, seed: int, excluded: Sequence[Candidate]) -> N
     write_atomically(folder / "draw.json", msgspec.json.format(msgspec.json.encode(drawn)))
 
 
-def _candidates(program: Program, seed: int, excluded: set[str], file: Path) -> Iterator[tuple[Mutant, Candidate]]:
-    """Each is simulated only when it is asked for."""
-    known = {
-        candidate.digest: candidate for candidate in read_lines(file, Candidate) if candidate.program == program.name
-    }
+def _shuffled(program: Program, seed: int, excluded: set[str]) -> Iterator[tuple[str, Mutant]]:
+    """The distinct mutants, with their digests."""
     mutants = list(program.mutants())
     Random(seed).shuffle(mutants)
     seen = set(excluded)
     for mutant in mutants:
         digest = hashlib.sha256(ast.dump(ast.parse(mutant.source)).encode()).hexdigest()[:16]
-        if digest in seen:
-            continue
-        seen.add(digest)
-        if digest not in known:
-            edit = f"{mutant.path}:{mutant.lines.start} {mutant.name}"
-            known[digest] = Candidate(program.name, edit, digest, judge(program.load(mutant)))
-            append_line(file, known[digest])
-        yield mutant, known[digest]
+        if digest not in seen:
+            seen.add(digest)
+            yield digest, mutant
 
 
 def _first_harmful(
-    program: Program, candidates: Iterator[tuple[Mutant, Candidate]], each: int
+    program: Program, mutants: Iterator[tuple[str, Mutant]], each: int, folder: Path
 ) -> Iterator[tuple[Mutant, Candidate]]:
+    file = folder / "candidates.jsonl"
+    known = {
+        candidate.digest: candidate for candidate in read_lines(file, Candidate) if candidate.program == program.name
+    }
     wanted = Counter({harm.value: each for harm in Harm})
-    for mutant, candidate in candidates:
-        if wanted[candidate.simulated.outcome]:
-            wanted[candidate.simulated.outcome] -= 1
-            yield mutant, candidate
+    for digest, mutant in mutants:
+        if digest not in known:
+            simulated = judge(program.load(mutant), MAX_RUNS if wanted[Harm.SAFETY] else STALL_PATIENCE)
+            known[digest] = Candidate(
+                program.name, f"{mutant.path}:{mutant.lines.start} {mutant.name}", digest, simulated
+            )
+            append_line(file, known[digest])
+        outcome = known[digest].simulated.outcome
+        if wanted[outcome]:
+            wanted[outcome] -= 1
+            yield mutant, known[digest]
         if not wanted.total():
             return
     lacking = " and ".join(f"{count} of the kind {kind}" for kind, count in wanted.items() if count)

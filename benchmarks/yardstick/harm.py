@@ -28,17 +28,20 @@ class Simulated(msgspec.Struct, frozen=True, omit_defaults=True):
     """The processor time that the simulator needed to find the harm."""
 
 
-def judge(code: Code) -> Simulated:
-    """A mutant is a `stall` only if none of its runs was unsafe. One that raises or never returns `crashes`."""
+def judge(code: Code, patience: int = MAX_RUNS) -> Simulated:
+    """Gives up after ``patience`` runs without a failure.
+
+    A mutant is a `stall` only if none of its runs was unsafe. One that raises or never returns `crashes`.
+    """
     try:
         if any(_simulate(code, seed, with_faults=False) for seed in range(CALM_RUNS)):
             return Simulated("fails without faults")
-        return _judge_under_faults(code)
+        return _judge_under_faults(code, patience)
     except Exception:
         return Simulated("crashes")
 
 
-def _judge_under_faults(code: Code) -> Simulated:
+def _judge_under_faults(code: Code, patience: int) -> Simulated:
     began_s = time.process_time()
     first_failure_s = 0.0
     harms: dict[int, Harm] = {}
@@ -50,8 +53,8 @@ def _judge_under_faults(code: Code) -> Simulated:
         runs += 1
         if len(harms) * MIN_RUNS_PER_FAILURE > max(runs, MIN_RUNS):
             return Simulated("too easy", runs, tuple(harms), first_failure_s)
-    if not harms:
-        return Simulated("no harm seen", runs)
+        if not harms and runs == patience:
+            return Simulated("no harm seen", runs)
     return Simulated("safety" if Harm.SAFETY in harms.values() else "stall", runs, tuple(harms), first_failure_s)
 
 

@@ -134,6 +134,12 @@ def test_judging_a_mutant(file, old, new, outcome):
     assert judge(PROGRAMS["paxos"].load(edited(file, old, new))).outcome == outcome
 
 
+def test_harmless_mutant_is_given_up(monkeypatch):
+    monkeypatch.setattr(harm, "CALM_RUNS", 1)
+    code = PROGRAMS["raft"].load(edited("raft.py", "BATCH = 4", "BATCH = 3"))
+    assert judge(code, patience=3) == Simulated("no harm seen", runs=3)
+
+
 def test_endless_loop_counts_as_a_crash(monkeypatch):
     monkeypatch.setattr(harm, "ENDLESS_S", 0.05)
     assert (
@@ -158,7 +164,7 @@ def judged(monkeypatch):
         for number in range(40):
             yield Mutant(f"{program.name}.py", "f", str(number), range(1), "", f"{program.name} = {number}")
 
-    def judge(mutant):
+    def judge(mutant, patience):
         asked.append(mutant.source)
         outcome = ("safety", "stall", "too easy", "no harm seen")[zlib.crc32(mutant.source.encode()) % 4]
         return Simulated(outcome, 30, (4,), 0.5)
