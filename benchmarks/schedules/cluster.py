@@ -16,10 +16,11 @@ from benchmarks.schedules.safety import Safety
 from harness.backends.virtual.network.arrivals import Arrivals, Message
 from nemesis.backend_interface import AgentView, Evidence, FaultHost, LinkRule
 from nemesis.faults.active_links import Links
+from nemesis.faults.clients import HOLD, RELEASE, TRICKLE
 from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.scheduling.chained_scheduler import ChainedScheduler
 from nemesis.scheduling.episodes.ballots import Declared
-from nemesis.triggers.printed_steps import REPLIED, STEP, Party, PrintedStep
+from nemesis.triggers.printed_steps import OF_MESSAGES, REPLIED, STEP, Party, PrintedStep
 
 LATENCY_NS = MILLISECOND // 2
 START_NS = 20 * MILLISECOND
@@ -67,6 +68,7 @@ class Host:
 
     def send(self, target: int, message: dict[str, Any]) -> None:
         self._cluster.transmit(self, self._cluster.hosts[target], message)
+        self._cluster.report(self, "sent")
 
     def write(self, record: Any) -> None:
         self._cluster.report(self, "before file:write *")
@@ -117,6 +119,7 @@ class ModelledCluster:
         if any(fault.episode for fault in plan.faults):
             self._scheduler.follow_steps(declared)
         self._is_loaded = False
+        self._order_of_load = RELEASE
 
     # -- the run
 
@@ -127,8 +130,11 @@ class ModelledCluster:
         self._is_loaded = True
         self._scheduler.start()
         self._submit()
+        scheduler = self._scheduler
         limit = self.calls + self._plan.virtual.max_calls
-        self._run_until(self._plan.duration_ns, lambda: self.calls > limit or self._scheduler.is_finished())
+        self._run_until(
+            self._plan.duration_ns, lambda: self.calls > limit or scheduler.is_finished() or scheduler.seems_stuck
+        )
         self._is_loaded = False
         self._scheduler.heal_all()
         self._run_until(self.now + SETTLE_NS, lambda: False)
@@ -152,12 +158,15 @@ class ModelledCluster:
     def _submit(self) -> None:
         if not self._is_loaded or 0 < self._plan.workload.operations <= self._submitted:
             return
-        for node in self._model.takers:
+        takers = self._model.takers
+        burst = {HOLD: 0, TRICKLE: 1}.get(self._order_of_load, len(takers))
+        for _ in range(burst):
+            node = takers[self._submitted % len(takers)]
             self._submitted += 1
             value = str(self._submitted)
             self.calls += CALLS_PER_MESSAGE
             self._handle(self.hosts[self._model.nodes.index(node)], lambda agent, value=value: agent.submit(value))  # type: ignore[misc]
-        mean_s = len(self._model.takers) / self._plan.workload.rate
+        mean_s = max(1, burst) / self._plan.workload.rate
         self.at(self.now + int(mean_s * (0.5 + self.random.random()) * SECOND), self._submit)
 
     def _handle(self, host: Host, work: Callable[[Agent], None]) -> None:
@@ -242,7 +251,7 @@ class ModelledCluster:
         self.report(host, STEP)
 
     def _on_reply(self, party: Party) -> None:
-        if not self._scheduler.watched_kinds.isdisjoint(("step:reply", "step:reply-again")):
+        if not self._scheduler.watched_kinds.isdisjoint(STEP + event for event in OF_MESSAGES):
             self._steps.append(PrintedStep(REPLIED, party, self._arrivals.senders(party)))
             self.report(self.hosts[party.node], STEP)
 
@@ -256,6 +265,9 @@ class ModelledCluster:
     def take_steps(self) -> list[PrintedStep]:
         taken, self._steps = self._steps, []
         return taken
+
+    def send_to_clients(self, word: str) -> None:
+        self._order_of_load = word
 
     def now_ns(self) -> int:
         return self.now

@@ -155,6 +155,10 @@ class _Load:
 
     def _execute_fault_command(self, words: list[str]) -> None:
         match words:
+            case ["trickle"]:  # these clients have one request under way each
+                pass
+            case ["hold" | "release" as step]:
+                self._audit(step)
             case ["pause", node]:
                 self._clients.pause(int(node))
             case ["resume", node]:

@@ -16,6 +16,7 @@ from harness.failures.reproducing.shrinking.moves import sweep
 from nemesis.faults import KINDS, Fault
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import SECOND, Plan
+from nemesis.strategies.explored import WAIT_FOR_LEARNERS
 
 SHORT_NS = 2 * SECOND
 SEEDS = 3
@@ -59,9 +60,9 @@ def _with_episodes(plan: Plan, kept: Collection[int]) -> Plan:
 
 
 def _last_episodes(best: Best, count: int) -> Iterator[Plan]:
-    """A learner may show the violation some episodes after the one that has caused it."""
+    """A learner may show the violation some episodes after the one that has caused it. The run's end replaces a wait."""
     plan = best.plan
-    episodes = _episodes(plan)
+    episodes = sorted({fault.episode for fault in plan.faults if fault.scenario != WAIT_FOR_LEARNERS} - {0})
     ends = range(len(episodes), count - 1, -1)[: SUSPECTS if count == 1 else 1]
     for step in range(SEEDS):
         for end in ends:

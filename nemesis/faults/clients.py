@@ -18,6 +18,8 @@ RUNNING, DONE = "running", "done"
 
 Any other outcome is the error that it raised; its effect is then unknown, as after a timeout.
 """
+TRICKLE, HOLD, RELEASE = "trickle", "hold", "release"
+"""Commands for the load: send no bursts, send nothing, and go on as usual."""
 CODE_ERRORS = ("NameError", "ImportError", "ModuleNotFoundError")
 """Errors that show a mistake in the action's own code."""
 MAX_VALUE_BYTES = 1 << 22

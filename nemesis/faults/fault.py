@@ -46,7 +46,10 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     from_ns: int | None = None
     """When the trigger is armed, and when the aliases `@leader`, `@follower1`, … are bound to nodes."""
     within_ns: int = 0
-    """Skip the fault if its trigger has not fired this long after `from_ns`. 0: no limit."""
+    """Skip the fault if its trigger has not fired this long after `from_ns`, or in an episode after its stage began to watch.
+
+    0: no limit.
+    """
     scenario: str = ""
     """The generated episode (fault scenario) that the fault belongs to.
 

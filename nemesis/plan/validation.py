@@ -256,7 +256,7 @@ def _chained(where: str, fault: Fault, plan: Plan, members: Members) -> Iterator
     until, _ = split_site(fault.until or "")
     if fault.from_ns is None and "@" in f"{fault.target}{trigger}{until}{fault.params.get('peer')}":
         yield f"{where}: a name such as @leader needs from_ns, the time at which it is bound to a node"
-    if fault.within_ns and (fault.from_ns is None or fault.trigger is None):
+    if fault.within_ns and not fault.episode and (fault.from_ns is None or fault.trigger is None):
         yield f"{where}.within_ns: limits the wait for a trigger; give trigger and from_ns too"
     if fault.wait_ns and not fault.episode and (fault.from_ns is None or fault.trigger is None):
         yield f"{where}.wait_ns: delays the counting of a trigger's events; give trigger and from_ns too"

@@ -13,6 +13,8 @@ It handles the fields ``from_ns``, ``wait_ns``, ``within_ns``, ``until``, ``leas
 * A ``verify`` step is active until its verification is over. It is not a fault, so its rows in the record are notes.
 * A fault with ``until: verified`` lasts until a verification of all nodes is over, which runs while it is active.
 * The faults of an ``episode`` are armed stage by stage, and may wait for printed steps; see ``episodes/``.
+* While a fault waits for ``step:caught-up``, values come singly, and none after a few decisions. If the fault reaches
+  its limit, the system may be stuck, so nothing may cure it: the load ends, and the fault's crashed nodes stay down.
 """
 
 from collections.abc import Mapping
@@ -22,8 +24,8 @@ from msgspec.structs import replace
 
 from nemesis.backend_interface import UNPLANNED, Evidence, FaultHost
 from nemesis.draws import stream
-from nemesis.faults import Fault
-from nemesis.faults.clients import ClientHost
+from nemesis.faults import Fault, Trait, has_trait
+from nemesis.faults.clients import HOLD, RELEASE, TRICKLE, ClientHost
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.faults.steps import Active
 from nemesis.faults.verify import VERIFY
@@ -37,7 +39,7 @@ from nemesis.scheduling.scheduler import BEGIN, END, Edge, Record, Scheduler
 from nemesis.scheduling.timetable import Timetable
 from nemesis.targets import aliases
 from nemesis.triggers import ENDED, FAILOVER, FAULT, SERVED, VERIFIED, event_of, parse_trigger
-from nemesis.triggers.printed_steps import STEP, Party, PrintedStep, PrintedStepHost
+from nemesis.triggers.printed_steps import CAUGHT_UP, STEP, Party, PrintedStep, PrintedStepHost
 from nemesis.triggers.sites import operation_of
 
 GRID_NS = 50 * MILLISECOND
@@ -62,6 +64,10 @@ def successes(totals: Mapping[str, int]) -> int:
 
 def _reads_until_answered(fault: Fault) -> bool:
     return fault.until == SERVED and bool(fault.params.get("recent"))
+
+
+def awaits_catch_up(fault: Fault) -> bool:
+    return event_of(fault.until) == STEP + CAUGHT_UP
 
 
 def _next_grid_ns(now_ns: int) -> int:
@@ -113,6 +119,9 @@ class ChainedScheduler(Scheduler):
         """Fault -> how long it took until its ``until`` fired."""
         self._given_up: set[int] = set()
         """The faults that have ended because their episode was left behind."""
+        self.seems_stuck = False
+        """Whether a wait for ``step:caught-up`` has reached its limit."""
+        self._load_order = RELEASE
         self.stages: Stages | None = None
         """Set by ``follow_steps``."""
         for index, fault in enumerate(plan.faults):
@@ -134,6 +143,7 @@ class ChainedScheduler(Scheduler):
 
     def _skip(self, index: int, why: str) -> None:
         self._windows.cancel(ARM, index)
+        self._windows.cancel(EXPIRE, index)
         self._note_not_begun(index, why)
 
     @property
@@ -218,6 +228,17 @@ class ChainedScheduler(Scheduler):
             for step, events in self.stages.new_steps(self._active):
                 self._observe_step(step, events, now_ns)
                 self._end_finished_episode()
+                self._pace_load()
+
+    def _pace_load(self) -> None:
+        if self.stages is None:
+            return
+        order = RELEASE
+        if any(awaits_catch_up(active.fault) for active in self._active.values()):
+            order = HOLD if self.stages.catch_up.has_enough_decisions else TRICKLE
+        if order != self._load_order:
+            self._load_order = order
+            cast(ClientHost, self.backend).send_to_clients(order)
 
     def _is_ignored(self, agent: int, kind: str) -> bool:
         if self.stages is None or not operation_of(kind):
@@ -234,10 +255,13 @@ class ChainedScheduler(Scheduler):
         self._fire(fired, step, now_ns)
 
     def _fire(self, faults: list[int], cause: PrintedStep, now_ns: int) -> None:
+        for index in faults:
+            if self.plan.faults[index].episode:
+                self._windows.cancel(EXPIRE, index)
         super()._fire(self.stages.aim(faults, cause) if self.stages else faults, cause, now_ns)
 
     def _end_finished_episode(self) -> None:
-        if self.stages is not None and not self.healed:
+        if self.stages is not None and not self.healed and not self.seems_stuck:
             for index in self.stages.end_if_finished(self._active, self._triggered_by):
                 self._given_up.add(index)
                 self._end(index)
@@ -352,10 +376,13 @@ class ChainedScheduler(Scheduler):
         if fault.trigger is not None:
             self._triggers.add(index, fault.trigger)
             if fault.within_ns:
-                self._windows.add((fault.from_ns or 0) + fault.within_ns, EXPIRE, index)
+                from_ns = self.backend.now_ns() if fault.episode else fault.from_ns or 0
+                self._windows.add(from_ns + fault.within_ns, EXPIRE, index)
 
     def _expire(self, index: int) -> None:
-        if index in self._triggers.waiting():
+        if self.stages is not None and self.plan.faults[index].episode:
+            self.stages.skip_stage_of(index)
+        elif index in self._triggers.waiting():
             self._triggers.forget(index)
             self._note_not_begun(index, "did not fire")
 
@@ -396,6 +423,7 @@ class ChainedScheduler(Scheduler):
             self._next_sample_ns = _next_grid_ns(now_ns)
         elif fault.until is not None:
             self._end_triggers.add(index, fault.until)
+            self._pace_load()
 
     # -- verification
 
@@ -486,6 +514,14 @@ class ChainedScheduler(Scheduler):
         else:
             self._end(index)
 
+    def _time_is_up(self, index: int) -> None:
+        active = self._active.get(index)
+        if active is not None and awaits_catch_up(active.fault) and index not in self.waited_ns:
+            self.seems_stuck = True
+            if has_trait(active.fault.kind, Trait.RESTARTS):
+                self.nodes.crash_stop.update(active.targets)
+        super()._time_is_up(index)
+
     def _heal(self, active: Active) -> Evidence:
         evidence = super()._heal(active)
         if active.fault.until in (None, VERIFIED) or active.index in self.waited_ns:
@@ -510,6 +546,7 @@ class ChainedScheduler(Scheduler):
             self._awaiting_success.pop(index, None)
             self._due.cancel(END, index)
             self._windows.cancel(ARM_END, index)
+            self._pace_load()
         if active is not None and active.fault.name and not self._is_healing:
             event = FAULT + active.fault.name + ENDED
             self._observe_event(next(iter(active.targets), 0), ANY_ROLE, event, slot=0, now_ns=self.backend.now_ns())

@@ -14,8 +14,12 @@ from nemesis.faults import Fault
 
 BEFORE_ENDING = ", and "
 """In an episode's scenario, this separates the name of its chain from its random ending."""
+DENSE_FAULTS = "dense faults"
 OPERATOR_STEP = "operator step"
-"""The scenario of an episode that plays no chain."""
+WAIT_FOR_LEARNERS = "waiting for the learners"
+MINORITY_DOWN = "a minority stays down"
+INTERLUDES = (OPERATOR_STEP, WAIT_FOR_LEARNERS, MINORITY_DOWN)
+"""The scenarios of the steps between two episodes. A plan numbers them as episodes too."""
 MAX_DRY_RUNS = 2
 """A search whose runs reach nothing new still gets a quarter of the campaign."""
 FADING = 0.7
@@ -87,7 +91,7 @@ class Explored(msgspec.Struct):
     ) -> None:
         """``states``: each that the run has reached -> the episode in which it first did, or 0."""
         progress = self.progress
-        in_chains = (fault for fault in faults if fault.episode and fault.scenario != OPERATOR_STEP)
+        in_chains = (fault for fault in faults if fault.episode and fault.scenario not in INTERLUDES)
         names = {fault.episode: without_ending(fault.scenario) for fault in in_chains}
         played = Counter(progress.played) + Counter(names.values())
         new_states = Counter(episode for state, episode in states.items() if self._add_state(state))

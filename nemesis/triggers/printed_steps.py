@@ -23,6 +23,7 @@ QUORUM = "quorum"
 FIRST_LEARNER = "learned"
 NEXT_LEARNER = "learned-again"
 DECIDED = "decided"
+CAUGHT_UP = "caught-up"
 REPLY = "reply"
 NEXT_ROUND = "reply-again"
 REPLY_AFTER_RETURN = "reply-after-return"
@@ -38,6 +39,7 @@ EVENTS: dict[str, str] = {
     FIRST_LEARNER: "the first learner prints the instance",
     NEXT_LEARNER: "another learner prints it",
     DECIDED: "any instance is learned for the first time",
+    CAUGHT_UP: "each running learner has printed an instance that was decided after the latest stage began",
     REPLY: "an agent sends its first message since it has received one; it need not print anything",
     NEXT_ROUND: "several agents have replied to one sender, and one of them does so again, as at a ballot's first vote",
     REPLY_AFTER_RETURN: f"like `{STEP}{REPLY}`, by an agent that an earlier stage had taken away, as while it catches up",
@@ -50,6 +52,7 @@ _NOUNS = {
     FIRST_LEARNER: "first learner",
     NEXT_LEARNER: "further learner",
     DECIDED: "decision",
+    CAUGHT_UP: "catch-up of all learners",
     REPLY: "reply",
     NEXT_ROUND: "second reply",
     REPLY_AFTER_RETURN: "reply after a return",

@@ -26,7 +26,7 @@ NAME = "agreement"
 ABOUT = "All learners learn the same value in each instance."
 _STOPPED_BY_FAULTS = (
     "under these faults, no two learners learned the same instance; if that is frequent, let the program run for "
-    "longer, or set lossy_links = False"
+    "longer, or set lossy_links = False if it never sends a message again"
 )
 _LINES_SEARCHED = 2000
 

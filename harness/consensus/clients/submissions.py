@@ -3,7 +3,7 @@
 It records only what it has submitted. The learners' output shows later what became of each value. The harness sends
 these commands: ``prepare`` (call ``setup`` and ``ready``), ``start``, ``avoid NODE``, ``restarted NODE``, ``probe`` (go on
 with one value at a time), ``probe N`` (only N such values), ``quiet`` (sleep until a value is due), ``act``,
-``verify``, ``end_verify``, ``stop`` and ``finish``.
+``verify``, ``end_verify``, ``trickle`` and ``hold`` (both until ``release``), ``stop`` and ``finish``.
 
 An *offer* is one call that gives a value to a node. Each has an ``invoke`` row, and a second row if the call raised. Only
 ``Refused`` says that the value was not taken. After any other error, even of the connection, it may have been.
@@ -43,6 +43,8 @@ FIRST_VALUE = 1_000_001
 """Values are numbers, because some programs take nothing else. They are easy to tell from instances and ballots."""
 TICK_S = 0.1
 QUIET_TICK_S = 3600.0
+PROBES_SLOW_DOWN = 0.1
+"""The least time between two probes, as a share of the wait beyond `recovery_s`. A backlog would make a long wait costly."""
 MAX_THREADS = 1000
 READY = "ready"
 
@@ -176,12 +178,16 @@ class _Load:
             case ["start" | "probe" as word, *most] if load_hook(self._system):
                 self._is_probing = word == "probe"
                 self._probes_left = int(most[0]) if most else math.inf
-                self._started_s = time.monotonic() if self._workload.slows_down else 0
+                self._started_s = time.monotonic()
                 self.due_s = time.monotonic() + TICK_S / 10
             case ["quiet"]:
                 self.tick_s = QUIET_TICK_S
-            case ["stop"]:
+            case ["hold" | "stop"]:
                 self.due_s = math.inf
+            case ["trickle" | "release" as word] if load_hook(self._system):
+                self._is_probing = word == "trickle"
+                self._started_s = time.monotonic()
+                self.due_s = time.monotonic() + TICK_S / 10
             case ["avoid", number]:
                 self._nodes = [node for node in self._nodes if node.number != int(number)] or self._nodes
             case ["restarted", number]:
@@ -226,8 +232,10 @@ class _Load:
         for _ in range(burst):
             self._submit_to_next_node()
         mean_s = self._probe_s if self._is_probing else self._workload.clients / self._workload.rate
-        if self._workload.slows_down:
-            mean_s = max(mean_s, self._workload.slows_down * (self.due_s - self._started_s))
+        elapsed_s = self.due_s - self._started_s
+        mean_s = max(mean_s, self._workload.slows_down * elapsed_s)
+        if self._is_probing:
+            mean_s = max(mean_s, PROBES_SLOW_DOWN * (elapsed_s - self._system.recovery_s))
         self._probes_left -= burst
         self.due_s += mean_s * (0.5 + self._draw()) if self._probes_left else math.inf
 

@@ -41,6 +41,8 @@ PAUSE_NS = 250 * MILLISECOND
 FIRST_POLL_NS = 500 * MILLISECOND
 MAX_RECOVERIES = 5
 """While a backlog shrinks, the run goes on for at most this multiple of the recovery time."""
+COSTLY_RUNS = 3
+"""Beyond `recovery_s`, the wait may cost as much as the load of so many runs. It is likely to end in a finding."""
 
 
 class CountsCalls(Protocol):
@@ -101,7 +103,15 @@ class LogWatch:
         system = self._system
         patterns = {kind: pattern for kind in (LEARNED, PROMISED, ACCEPTED) if (pattern := getattr(system, kind))}
         roles = tuple(system.learner_roles)
-        return Declared(self.model, patterns, system.acceptors, system.vote_quorum, roles, system.single_decree)
+        return Declared(
+            self.model,
+            patterns,
+            system.acceptors,
+            system.vote_quorum,
+            roles,
+            system.single_decree,
+            claims_catch_up=CATCH_UP not in system.waived,
+        )
 
     def _calls(self) -> int:
         """The system calls so far, if the plan limits them."""
@@ -148,12 +158,13 @@ class LogWatch:
     # -- the faults
 
     def should_end_early(self) -> bool:
-        """Whether the episodes are over, all programs have ended, or the load has cost enough.
+        """Whether the episodes are over or stuck, all programs have ended, or the load has cost enough.
 
         It looks at the last two only on the grid, whose times are the same in every replay.
         """
         virtual = self._run.plan.virtual
-        if self._run.scheduler.is_finished() and not virtual.outlasts_episodes:
+        scheduler = self._run.scheduler
+        if scheduler.seems_stuck or (scheduler.is_finished() and not virtual.outlasts_episodes):
             return True
         grid = self._backend.record_ns() // (virtual.poll_ns or GRID_NS)
         if grid == self._polled_grid:
@@ -192,7 +203,7 @@ class LogWatch:
                 break
             if waited_ns <= affordable_ns:
                 calls_before = self._calls()
-            elif self._calls() - calls_before > run.plan.virtual.max_calls:
+            elif self._calls() - calls_before > COSTLY_RUNS * run.plan.virtual.max_calls:
                 run.note(TOO_COSTLY_NOTE, (), {"waited_ns": waited_ns})
                 break
         if starvation := deadline.starvation():

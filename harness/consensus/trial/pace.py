@@ -32,6 +32,7 @@ from nemesis.strategies.consensus.program import can_restart
 from nemesis.strategies.consensus.stage_faults import PARTITION
 from nemesis.strategies.consensus.stop_events import DECIDED, REPLY
 from nemesis.strategies.consensus.time_scale import PATIENT_NS
+from nemesis.targets import majority_size
 from nemesis.tolerance.fault_model import UDP, FaultModel, named_nodes
 from nemesis.triggers import ordinal
 from nemesis.triggers.printed_steps import STEP
@@ -218,6 +219,8 @@ def _with_probe(pace: Pace, probe: Observed, removal: str) -> Pace:
     waits_ns, in_vain_ns = [], []
     for fault in faults:
         during_ns = _decided_without_ns(probe, fault)
+        if len(during_ns) < ENOUGH_DECISIONS:  # a takeover after which nothing is learned is a stall, and not slowness
+            during_ns = _chosen_without_ns(probe, fault)[:ENOUGH_DECISIONS]
         if planned[fault.index].until is None:
             pace = replace(pace, retry_ns=_rounded(_retry_ns(probe, fault)))
         elif len(during_ns) >= ENOUGH_DECISIONS:
@@ -236,6 +239,20 @@ def _decided_without_ns(probe: Observed, absence: InjectedFault) -> list[int]:
     firsts = (first.evidence for first in probe.record.values.first.values())
     times_ns = sorted(first.time_ns for first in firsts if first.line.node not in absent)
     return [time_ns for time_ns in times_ns if absence.start_ns < time_ns <= absence.end_ns]
+
+
+def _chosen_without_ns(probe: Observed, absence: InjectedFault) -> list[int]:
+    """When a majority of the acceptors voted alike in new instances."""
+    votes = probe.record.steps("accepted")
+    quorum = probe.record.declared.vote_quorum or majority_size(len(probe.record.agents_like(votes)))
+    voters = defaultdict(set)
+    chosen_ns: dict[str, int] = {}
+    for vote in votes:
+        if absence.start_ns < vote.time_ns <= absence.end_ns and vote.line.node not in absence.nodes:
+            voters[vote.instance, vote.ballot].add(vote.agent)
+            if len(voters[vote.instance, vote.ballot]) == quorum:
+                chosen_ns.setdefault(vote.instance, vote.time_ns)
+    return sorted(chosen_ns.values())
 
 
 def _retry_ns(probe: Observed, loss: InjectedFault) -> int:

@@ -25,6 +25,7 @@ class Declared(NamedTuple):
     vote_quorum: int = 0
     learner_roles: tuple[str, ...] = ()
     single_decree: bool = False
+    claims_catch_up: bool = True
 
 
 class Ballots:

@@ -3,9 +3,9 @@
 Rules
 -----
 * An episode's first stage is armed when the episode before it is over. Each later stage is armed when the one before it
-  has fired. A stage with ``wait_ns`` is armed that much later.
+  has fired. A stage with ``wait_ns`` is armed that much later. One with ``within_ns`` is skipped after that time.
 * The first step that fires a stage chooses the episode's instance, in which no other ballot has votes yet. From then on
-  only the steps of that instance are events, except for ``step:decided`` and the replies.
+  only the steps of that instance are events, except for ``step:decided``, ``step:caught-up`` and the replies.
 * The steps of an agent that a stage has taken away, by its name or by a step's target, are no events.
 * An episode is over when none of its faults is active or due, apart from those that last until the end. It is given up
   if all that it waits for concerns its instance, and the others have gone on to learn newer ones.
@@ -14,7 +14,7 @@ Rules
 """
 
 from collections import deque
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, field
 from itertools import chain, groupby
 from typing import cast
@@ -28,6 +28,7 @@ from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.faults.steps import Nodes
 from nemesis.plan import Plan
 from nemesis.scheduling.episodes.ballots import Ballots, Declared
+from nemesis.scheduling.episodes.catch_up import CatchUp
 from nemesis.scheduling.episodes.targets import Past, StepTargets
 from nemesis.targets.child_processes import CHILD
 from nemesis.triggers import Triggers, event_of, parse_trigger, printed_steps
@@ -37,7 +38,7 @@ NEWER_INSTANCES = 3
 """An episode is given up when so many have been learned since its latest stage fired."""
 INSTANCES_BEFORE_START = 12
 """Likewise, if its first stage never fires."""
-_IN_ANY_INSTANCE = (printed_steps.DECIDED, *printed_steps.OF_MESSAGES)
+_IN_ANY_INSTANCE = (printed_steps.DECIDED, printed_steps.CAUGHT_UP, *printed_steps.OF_MESSAGES)
 
 
 @dataclass
@@ -77,13 +78,14 @@ class Stages:
         self._ballots = Ballots(declared)
         self._has_learner_roles = bool(declared.learner_roles)
         self._targets = StepTargets(declared, self._ballots, plan.seed)
+        self.catch_up = CatchUp(needs_all=declared.claims_catch_up)
         self._away: dict[int, list[Party]] = {}
         self._postponed: dict[tuple[str, str, str], list[str]] = {}
         """(kind of step, instance, ballot) -> the events that absent agents have caused."""
         self.aimed: dict[int, Fault] = {}
         """The faults that have fired, with names in place of a step's target."""
         self.arm_later: Callable[[int], None] = lambda index: None
-        """It gets a fault whose trigger must be armed after its ``wait_ns``."""
+        """It gets a fault whose trigger must be armed after its ``wait_ns``, or only for its ``within_ns``."""
         self.on_step: Callable[[PrintedStep, list[str], Ballots], None] = lambda step, events, ballots: None
         """It gets every step, with the events that it is in any instance."""
         self.urgent_steps: Callable[[], Collection[str]] = lambda: ()
@@ -115,10 +117,22 @@ class Stages:
     def _arm(self) -> None:
         for index in self._next_stage():
             fault = self._plan.faults[index]
-            if fault.wait_ns:
+            if fault.wait_ns or fault.within_ns:
                 self.arm_later(index)
             else:
                 self._triggers.add(index, str(fault.trigger))
+
+    def skip_stage_of(self, index: int) -> None:
+        """Call this when the fault has waited in vain for its ``within_ns``."""
+        if index in self._next_stage():
+            self._drop(self._episodes[0].stages.popleft(), "did not fire")
+            self._episodes[0].has_begun = True
+            self._arm()
+
+    def _drop(self, faults: Iterable[int], why: str) -> None:
+        for index in faults:
+            self._triggers.forget(index)
+            self.on_skipped(index, why)
 
     def _next_stage(self) -> list[int]:
         return next(iter(self._episodes[0].stages), []) if self._episodes else []
@@ -135,6 +149,8 @@ class Stages:
             own_events = self._ballots.add(step)
             self.on_step(step, own_events, self._ballots)
             events = self._postpone(step, own_events, is_away) + self._after_return(step)
+            if self.catch_up.add(step, lambda party: self._is_running(party, active)):
+                events.append(printed_steps.CAUGHT_UP)
             if events and self._episodes and not is_away:
                 yield step, self._in_episode(self._episodes[0], step, events)
 
@@ -146,6 +162,9 @@ class Stages:
 
     def is_away(self, party: Party, active: Collection[int]) -> bool:
         return any(party in self._away.get(index, ()) for index in active)
+
+    def _is_running(self, party: Party, active: Collection[int]) -> bool:
+        return not self.is_away(party, active) and party.node not in self._nodes.gone()
 
     def _postpone(self, step: PrintedStep, events: list[str], is_away: bool) -> list[str]:
         """An agent that only cannot send still takes part in a rival's ballot, and may complete its quorum."""
@@ -184,6 +203,7 @@ class Stages:
         missed = [index for index in stage if not self._aim_one(index, step, episode)]
         episode.stages.popleft()
         episode.has_begun = True
+        self.catch_up.begin()
         awaited = event_of(self._plan.faults[stage[0]].trigger)
         if awaited != STEP + printed_steps.DECIDED:
             episode.instance = episode.instance or step.instance
@@ -248,9 +268,7 @@ class Stages:
         passing = [index for index in episode.faults if index in active and not _lasts(faults[index])]
         if (passing or not episode.has_begun) and not self._is_left_behind(episode, passing):
             return []
-        for index in chain.from_iterable(episode.stages):
-            self._triggers.forget(index)
-            self.on_skipped(index, "had not fired when its episode ended")
+        self._drop(chain.from_iterable(episode.stages), "had not fired when its episode ended")
         self._episodes.popleft()
         self._arm()
         return passing

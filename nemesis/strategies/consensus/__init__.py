@@ -7,9 +7,10 @@ Most runs play *episodes*. Each stops a few ballots of one instance, one after t
 * ``chain_faults.py`` turns a chain into an episode, with ``stop_events.py`` and ``stage_faults.py``.
 * ``agenda.py`` chooses the chains of a run. It begins with ``aims.py``, and steers by ``states.py`` and ``../explored.py``.
 * ``absences.py`` has the episodes of the few runs in which a learner stays away for long.
+* ``mixture.py`` puts ``dense_faults.py`` and ``recovery_waits.py`` between those episodes.
 * ``circumstances.py`` varies the load and the links, independently of the chains.
 * ``sequence.py`` and ``search.py`` put these together for one ``run.py``, and ``operator_steps.py`` adds actions and digests.
 
-``noise.py`` generates timed faults for the other runs, and ``one_by_one.py`` those of a run in real time.
+``within_program.py`` generates dense faults for agents in one program, and ``one_by_one.py`` those of a run in real time.
 ``program.py`` and ``time_scale.py`` hold what the system file and the trial say about the program.
 """

@@ -14,7 +14,7 @@ from nemesis.strategies.consensus.aims import Aim
 from nemesis.strategies.consensus.chains import Chain, plain_chains
 from nemesis.strategies.consensus.program import Printed, Program
 from nemesis.strategies.consensus.variations import Variation, variations_for
-from nemesis.strategies.explored import Progress, Yield
+from nemesis.strategies.explored import DENSE_FAULTS, Progress, Yield
 
 PLAIN = "plain"
 PAIRS = "two variations"
@@ -63,6 +63,8 @@ def _steering(families: Mapping[str, list[Entry]], yields: Mapping[str, Yield]) 
         return dict.fromkeys(episodes, 1)
     new_states = dict.fromkeys(episodes, PRIOR_EPISODES * average)
     for name, one in yields.items():
+        if name == DENSE_FAULTS:
+            continue
         family = family_of.get(name, PAIRS)
         episodes[family] += one.episodes
         new_states[family] += one.new_states

@@ -5,23 +5,20 @@ combinations occur, and each meets each family of chains.
 """
 
 import math
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Sequence
 from enum import Enum
 from typing import NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
 from nemesis.draws import choice, stream
-from nemesis.faults import Fault
 from nemesis.faults.partition import HELD
 from nemesis.plan import SECOND
-from nemesis.strategies.consensus.noise import Noise
 from nemesis.strategies.consensus.program import Program
 from nemesis.strategies.consensus.time_scale import TimeScale
-from nemesis.strategies.explored import LAGS, Progress, skips_after
+from nemesis.strategies.explored import DENSE_FAULTS, LAGS, Progress, skips_after
 
 T = TypeVar("T")
-NoiseScenario = Callable[[Noise], Iterator[Fault]]
 
 LIGHT = (0.6, 1.0)
 HEAVY = (1.6, 2.0)
@@ -35,20 +32,13 @@ DENSE_VALUES = 120
 LONG_RUN_FACTOR = 2
 """After its first run, a campaign lets the episodes go on for longer, since each start of a cluster costs time."""
 DENSE_LOAD = "dense load"
-NOISE_FACTORS = (1, 0.5, 1, 4, 0.5, 2, 0.1)
-"""The scales of consecutive rounds of noise, as multiples of the measured one."""
-NOISE_PERIOD = 11
+DENSE_SHARES = (0.25, 0.6, 0.25, 0.25, 0.6, 0.25, 0.25, 0.6, 0.25, 0.6, 0.25)
+"""Of the episodes of a run."""
 THEME_PERIOD = 13
 IDLE_ABSENCE_NS = 130 * SECOND
 _LOADS = (LIGHT, LIGHT, HEAVY, DENSE, LIGHT, HEAVY, LIGHT)
 _CRASHES = (True, True, False)
 _FORMING = (False, False, True, False, False)
-_NOISES: dict[NoiseScenario, str] = {
-    Noise.partial_broadcasts: "partial broadcasts",
-    Noise.late_requests: "late requests",
-    Noise.everything: "everything",
-    Noise.long_absence: "long absence",
-}
 
 
 class Links(Enum):
@@ -71,9 +61,10 @@ class Theme(Enum):
     BALLOTS = "stopped ballots"
     LAGS = "lags"
     IDLE_ABSENCE = "a learner is away for minutes"
+    LONG_OUTAGE = "long absence"
 
 
-_THEMES = {1: Theme.LAGS, 3: Theme.IDLE_ABSENCE, 4: Theme.LAGS, 8: Theme.LAGS}
+_THEMES = {2: Theme.LAGS, 3: Theme.IDLE_ABSENCE, 5: Theme.LAGS, 9: Theme.LAGS, 11: Theme.LONG_OUTAGE}
 """By the run's place in the period."""
 
 
@@ -84,9 +75,12 @@ class Circumstances(NamedTuple):
     links: Links = Links.USUAL
     forming_kinds: tuple[str, ...] = ()
     """One of these hits a node from its first instant."""
-    noise: NoiseScenario | None = None
-    """Timed faults instead of episodes."""
-    noise_factor: float = 1
+    dense_share: float = 0
+    """So many episodes have dense faults instead of a chain."""
+    has_lags: bool = False
+    """Whether some episodes are the shortest lags. Longer ones take whole runs."""
+    turn_within: int | None = None
+    """For one program, dense faults take whole runs. This counts them."""
     theme: Theme = Theme.BALLOTS
 
     @property
@@ -96,7 +90,7 @@ class Circumstances(NamedTuple):
     @property
     def offers_again(self) -> bool:
         """Whether a refused value goes to the other nodes. `validity` can check a single refusal only if it does not."""
-        return self.noise is None and self.links != Links.LOSSLESS
+        return self.turn_within is None and self.links != Links.LOSSLESS
 
     def applied_to(self, program: Program) -> Program:
         """The program with the narrower fault model that the episodes of this run keep to."""
@@ -110,9 +104,9 @@ class Circumstances(NamedTuple):
     @property
     def name(self) -> str:
         """It is the ``scenario`` of the faults outside episodes."""
-        if self.noise is None:
-            return DENSE_LOAD if self.is_dense else "steps"
-        return _NOISES[self.noise] + ("" if self.noise_factor == 1 else f" ×{self.noise_factor:g}")
+        if self.turn_within is not None:
+            return DENSE_FAULTS
+        return DENSE_LOAD if self.is_dense else "steps"
 
 
 def circumstances_of(program: Program, seed: int, *, is_first: bool = False) -> Circumstances:
@@ -134,21 +128,37 @@ def circumstances_of(program: Program, seed: int, *, is_first: bool = False) -> 
         links=links,
         forming_kinds=forming_kinds(program) if in_turn(_FORMING) else (),
     )
-    earlier, so_far = (runs * _noisy_runs(program) // NOISE_PERIOD for runs in (seed, seed + 1))
-    return _with_noise(usual, program, earlier) if so_far > earlier else usual
+    if program.model.is_one_program:
+        return _in_one_program(usual, program, seed)
+    if not program.can_take_agents_away:
+        return usual._replace(dense_share=1)
+    share = in_turn(DENSE_SHARES) if usual.has_crashes else 0
+    is_idle = share > 0.5 and usual.load in (LIGHT, NOISY)  # a crash needs a write under way
+    return usual._replace(dense_share=share, load=HEAVY if is_idle else usual.load)
+
+
+def _in_one_program(usual: Circumstances, program: Program, seed: int) -> Circumstances:
+    earlier, so_far = (runs * _runs_within(program) // len(DENSE_SHARES) for runs in (seed, seed + 1))
+    if so_far == earlier:
+        return usual
+    return usual._replace(load=DENSE if usual.is_dense else NOISY, turn_within=earlier)
 
 
 def with_theme(usual: Circumstances, program: Program, seed: int, progress: Progress) -> Circumstances:
-    """A few runs keep a learner away for long. They need a load that the harness sets, and others that go on."""
+    """Keeps a learner away for long. That needs a load that the harness sets, and others that go on."""
     theme = _THEMES.get(seed % THEME_PERIOD)
-    can_lag = can_be_dense(program) and program.scale.pace.takeover_ns and not program.model.is_one_program
-    if not progress.runs or not can_lag:
+    if not progress.runs:
         return usual
-    if theme == Theme.LAGS and program.printed.skips_instances and lags_to_try(progress):
-        return Circumstances(BRISK, theme=theme)
+    if theme == Theme.LONG_OUTAGE and _may_be_absent_for_long(program):
+        return Circumstances(NOISY, theme=theme)
+    if not can_be_dense(program) or not program.scale.pace.takeover_ns or program.model.is_one_program:
+        return usual
     if theme == Theme.IDLE_ABSENCE and theme.value not in progress.played:
         return Circumstances(IDLE, theme=theme)
-    return usual
+    lags = lags_to_try(progress) if program.printed.skips_instances else []
+    if LAGS[0] in lags:
+        return usual._replace(has_lags=True)
+    return Circumstances(BRISK, dense_share=DENSE_SHARES[0], theme=theme) if theme == Theme.LAGS and lags else usual
 
 
 def lag_name(instances: int) -> str:
@@ -161,10 +171,10 @@ def lags_to_try(progress: Progress) -> list[int]:
     return skipped[:1] or [lag for lag in LAGS if lag_name(lag) not in progress.played][:2]
 
 
-def _noisy_runs(program: Program) -> int:
+def _runs_within(program: Program) -> int:
     """In each period. The less the episodes can do, the more is left to chance."""
     if not program.can_take_agents_away:
-        return NOISE_PERIOD
+        return len(DENSE_SHARES)
     if program.scale.needs_every_agent:
         return 5
     return 1 if program.printed.votes else 2
@@ -179,15 +189,6 @@ def _is_possible(links: Links, program: Program) -> bool:
         return HELD in program.model.in_flight and not program.scale.pace.streams_only
     kind = "drop" if links == Links.LOSSY else "duplicate"
     return kind in program.model.kinds and not program.scale.pace.streams_only
-
-
-def _with_noise(usual: Circumstances, program: Program, number: int) -> Circumstances:
-    *scenarios, long_absence = _NOISES
-    round_, turn = divmod(number, len(scenarios))
-    if scenarios[turn] is Noise.everything and round_ % 2 and _may_be_absent_for_long(program):
-        return usual._replace(load=NOISY, noise=long_absence)
-    load = DENSE if usual.load == DENSE else NOISY
-    return usual._replace(load=load, noise=scenarios[turn], noise_factor=NOISE_FACTORS[round_ % len(NOISE_FACTORS)])
 
 
 def _may_be_absent_for_long(program: Program) -> bool:
@@ -217,11 +218,13 @@ def load_of(circumstances: Circumstances, scale: TimeScale, seed: int, runs: int
     duration_ns = scale.duration_ns if seed else scale.first_run_ns
     if circumstances.theme == Theme.IDLE_ABSENCE:
         return Load(rate, 0, scale.duration_ns + IDLE_ABSENCE_NS)
+    if circumstances.theme == Theme.LONG_OUTAGE:
+        return Load(rate, 0, duration_ns)
     if circumstances.theme == Theme.LAGS:  # no faster than a program that decides one value at a time
         rate = min(rate, round(SECOND / (scale.pace.latency_ns + scale.flight_ns), 4))
         return Load(rate, 0, scale.duration_ns + int(2 * max(LAGS) / rate * SECOND))
     if not circumstances.is_dense:
-        is_long = runs > 0 and circumstances.noise is None
+        is_long = runs > 0 and circumstances.turn_within is None
         return Load(rate, 0, LONG_RUN_FACTOR * scale.duration_ns if is_long else duration_ns)
     if scale.pace.latency_ns:  # no faster than the program can take them
         rate = min(rate, round(SECOND / scale.pace.latency_ns, 4))

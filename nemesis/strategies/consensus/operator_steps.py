@@ -7,7 +7,6 @@ from nemesis.draws import Draw, between, choice, stream
 from nemesis.faults import Fault, Trait, has_trait
 from nemesis.faults.verify import VERIFY
 from nemesis.recovery.removed_nodes import REMOVES_NODE
-from nemesis.strategies.consensus.chains import Chain
 from nemesis.strategies.consensus.circumstances import Links
 from nemesis.strategies.consensus.run import Run
 from nemesis.strategies.consensus.stop_events import DECIDED
@@ -24,11 +23,13 @@ CRASHES_WITH_DIGESTS = 0.25
 
 
 class Episode(NamedTuple):
-    chain: Chain
     faults: list[Fault]
+    has_lag: bool = False
+    wait: Sequence[Fault] = ()
+    """The wait for the recovery that follows it."""
 
 
-def with_operator_steps(run: Run, episodes: Sequence[Episode]) -> Iterator[list[Fault]]:
+def with_operator_steps(run: Run, episodes: Sequence[Episode]) -> Iterator[Sequence[Fault]]:
     """The faults of each episode, and those of the further episodes between them."""
     draw = stream(f"{run.seed}/operator")
     operator = run.program.operator
@@ -36,9 +37,11 @@ def with_operator_steps(run: Run, episodes: Sequence[Episode]) -> Iterator[list[
     if draw() >= RUNS_WITH_ACTIONS:
         actions = []
     undos: dict[int, Fault] = {}
+    has_acted = False
     for position, episode in enumerate(episodes):
         faults = list(episode.faults)
         if actions and faults and draw() < EPISODES_WITH_ACTION:
+            has_acted = True
             name = choice(draw, actions)
             target = named_nodes([choice(draw, run.program.model.nodes)])
             faults.append(_action(run, name, target, beside=choice(draw, faults)))
@@ -52,6 +55,8 @@ def with_operator_steps(run: Run, episodes: Sequence[Episode]) -> Iterator[list[
             yield [undos[position]]
         if _compares_digests(run, episode, draw):
             yield [comparison_of_digests()]
+        elif not has_acted:  # an action may have removed a node
+            yield episode.wait
 
 
 def comparison_of_digests() -> Fault:
@@ -79,4 +84,4 @@ def _compares_digests(run: Run, episode: Episode, draw: Draw) -> bool:
     if not run.program.operator.has_digest or is_noisy or run.program.has_lasting_crashes:
         return False
     has_restart = any(has_trait(fault.kind, Trait.RESTARTS) for fault in episode.faults)
-    return episode.chain.has_lag or (has_restart and draw() < CRASHES_WITH_DIGESTS)
+    return episode.has_lag or (has_restart and draw() < CRASHES_WITH_DIGESTS)

@@ -1,13 +1,17 @@
 """The single faults from which stages are made. One that the fault model lacks is replaced, or left out."""
 
+from collections.abc import Iterator, Sequence
+
 from msgspec.structs import replace
 
 from nemesis.draws import Draw, choice
 from nemesis.faults import Fault, Parameter
-from nemesis.faults.fault import LONGEST_NS
+from nemesis.faults.fault import LONGEST_NS, UNTIL_THE_END
+from nemesis.faults.messages import WITHIN
 from nemesis.faults.partition import IN_FLIGHT, LOST
 from nemesis.plan import MILLISECOND
 from nemesis.strategies.consensus.program import Program, can_restart
+from nemesis.tolerance.fault_model import FaultModel, named_nodes
 from nemesis.triggers.printed_steps import STEP
 
 PARTITION = "partition"
@@ -81,6 +85,22 @@ class StageFaults:
     def _with_spread(self, stage: Stage) -> Stage:
         """The connections resume one by one, as they do when TCP has backed off."""
         return _with_params(stage, spread_ns=min(LONGEST_NS, 2 * self._scale.unit_ns))
+
+
+def on_links(model: FaultModel, kind: str, nodes: Sequence[str], way: str, **params: Parameter) -> Iterator[Fault]:
+    """A fault for the whole run, if the model allows it."""
+    if nodes and kind in model.kinds and params.get("probability") != 0:
+        params["way"] = WITHIN if model.is_one_program else way
+        target = "all" if len(nodes) == len(model.nodes) else named_nodes(nodes)
+        yield Fault(kind, target, at_ns=0, duration_ns=UNTIL_THE_END, params=params)
+
+
+def late_messages(model: FaultModel, probability: float, longest_ns: int) -> Iterator[Fault]:
+    """For the whole run, this share of all messages is overtaken by later ones."""
+    jitter_ns = min(longest_ns, LONGEST_NS)
+    if "reorder" in model.kinds:
+        return on_links(model, "reorder", model.nodes, "both", probability=probability, jitter_ns=jitter_ns)
+    return on_links(model, "delay", model.nodes, "both", delay_ns=0, jitter_ns=int(probability * jitter_ns))
 
 
 def one_way(stage: Stage, direction: str) -> Stage:

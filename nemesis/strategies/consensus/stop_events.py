@@ -8,9 +8,11 @@ from nemesis.triggers.printed_steps import RIVAL, STEP
 
 VOTE = STEP + printed_steps.VOTE
 DECIDED = STEP + printed_steps.DECIDED
+CAUGHT_UP = STEP + printed_steps.CAUGHT_UP
 LEARNED = STEP + printed_steps.FIRST_LEARNER
 REPLY = STEP + printed_steps.REPLY
 RIVAL_PROMISES = STEP + RIVAL + printed_steps.PROMISE_QUORUM
+SENT = "sent"
 RENAMED = "file:rename *"
 WRITES_IN_TAKEOVER = 4
 """Two promises and two votes."""

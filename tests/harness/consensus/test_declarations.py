@@ -157,7 +157,7 @@ def test_member_is_removed_at_a_step_and_added_again():
 def test_clients_get_no_lasting_loss_of_requests():
     def has_loss(load):
         plans = (plan_with(LEARNED, load, "restarts = ()", seed=seed, pace=PACE) for seed in range(4))
-        return any(fault.kind == "drop" for plan in plans for fault in plan.faults)
+        return any(fault.kind == "drop" and not fault.episode for plan in plans for fault in plan.faults)
 
     assert has_loss(SUBMIT) and not has_loss(CLIENT)
 

@@ -13,7 +13,7 @@ from nemesis.scheduling.chained_scheduler import ChainedScheduler
 from nemesis.scheduling.episodes.ballots import Ballots, Declared
 from nemesis.triggers import printed_steps
 from nemesis.triggers.printed_steps import STEP, Party, PrintedStep
-from tests.nemesis.strategies.consensus.test_noise import THREE_REPLICAS, faults_of, generated_model, generated_scale
+from tests.nemesis.strategies.consensus.test_search import THREE_REPLICAS, faults_of, generated_model, generated_scale
 
 N1, N2, N3 = map(Party, range(3))
 
@@ -24,6 +24,7 @@ class Backend:
         self.down = set()
         self.steps = []
         self.time_ns = 0
+        self.orders = []
 
     def now_ns(self):
         return self.time_ns
@@ -37,6 +38,9 @@ class Backend:
             AgentView(number, name, "replica", number not in self.down, system_role=self.model.role_of(name))
             for number, name in nodes
         ]
+
+    def send_to_clients(self, order):
+        self.orders.append(order)
 
     def take_steps(self):
         taken, self.steps = self.steps, []
@@ -58,7 +62,7 @@ class Backend:
 
 
 class Player:
-    def __init__(self, faults, model=THREE_REPLICAS, seed=0):
+    def __init__(self, faults, model=THREE_REPLICAS, seed=0, **declared):
         self.plan = plan_with(faults, model, seed)
         self.backend = Backend(model)
         self.begun = []
@@ -68,7 +72,7 @@ class Player:
         self.scheduler.nodes.crash_stop.update(
             number for number, node in enumerate(model.nodes) if node not in model.restarting
         )
-        self.scheduler.follow_steps(Declared(model, {}))
+        self.scheduler.follow_steps(Declared(model, {}, **declared))
         self.scheduler.start()
 
     def _record(self, edge, index, kind, names, evidence):
@@ -80,6 +84,9 @@ class Player:
     def prints(self, kind, party, instance, ballot="", sender=None):
         self.backend.steps.append(PrintedStep(kind, party, (sender,) if sender else (), "", str(instance), str(ballot)))
         self.scheduler.observe(party.node, "replica", STEP, 0, self.now_ns)
+
+    def causes(self, event, party):
+        self.scheduler.observe(party.node, "replica", event, 0, self.now_ns)
 
     def waits(self, time_ns):
         self.now_ns += time_ns
@@ -253,6 +260,67 @@ def test_stage_that_is_given_up_while_it_waits_is_never_armed():
     assert player.scheduler.is_finished()
 
 
+def waiting_for_learners(kind="delay", target="all", **declared):
+    """All have learned instance 0 when the wait begins. A second episode follows it."""
+    wait = Fault(kind, target, trigger="sent", until="step:caught-up", duration_ns=SECOND, episode=1)
+    player = Player([wait, cut(2, 1, "sent", target="step:author")], **declared)
+    for party in (N1, N2, N3):
+        player.prints("learned", party, 0)
+    player.causes("sent", N1)
+    return player
+
+
+def test_load_trickles_and_then_pauses_until_each_learner_has_a_new_instance():
+    player = waiting_for_learners()
+    player.prints("learned", N1, 1)
+    player.prints("learned", N2, 1)
+    assert player.backend.orders == ["trickle"]
+    player.prints("learned", N1, 2)
+    assert player.backend.orders == ["trickle", "hold"]
+    player.prints("learned", N3, 1)
+    assert player.backend.orders == ["trickle", "hold", "release"]
+    assert player.away == []
+    assert not player.scheduler.seems_stuck
+
+
+def test_one_learner_is_enough_if_catching_up_is_waived():
+    player = waiting_for_learners(claims_catch_up=False)
+    player.prints("learned", N1, 1)
+    assert player.away == []
+
+
+def test_node_that_was_down_during_a_wait_returns_when_the_others_have_gone_on():
+    player = waiting_for_learners("kill", "step:author")
+    player.prints("learned", N2, 1)
+    assert player.backend.down == {N1.node}
+    player.prints("learned", N3, 1)
+    assert player.backend.down == set()
+
+
+def test_nothing_cures_a_system_that_seems_stuck():
+    player = waiting_for_learners("kill", "step:author")
+    player.waits(SECOND)
+    player.causes("sent", N2)
+    assert player.scheduler.seems_stuck
+    assert len(player.begun) == 1
+    player.scheduler.heal_all()
+    assert player.backend.down == {N1.node}
+
+
+def test_stage_whose_trigger_does_not_come_in_time_is_skipped():
+    at_sync = replace(cut(1, 2, "before file:sync *", target="step:others"), within_ns=SECOND // 4)
+    crash = Fault("kill", "step:author", trigger="sent", duration_ns=SECOND, episode=1, stage=3)
+    player = Player([cut(1, 1, "step:vote"), at_sync, crash])
+    player.prints("accepted", N1, 0, 1)
+    player.causes("sent", N2)
+    assert player.backend.down == set()
+    player.waits(0)
+    player.waits(SECOND // 4)
+    player.causes("sent", N2)
+    assert player.skipped == ["trigger 'before file:sync *' did not fire"]
+    assert player.backend.down == {N2.node}
+
+
 def take_random_steps(player, rng):
     parties = list(map(Party, range(len(player.backend.model.nodes))))
     for number in range(250):
@@ -269,6 +337,8 @@ def take_random_steps(player, rng):
         player.prints(kind, rng.choice(parties), number // 10, ballot, rng.choice(parties))
         if rng.random() < 0.1:
             player.waits(10**13)
+        player.causes("sent", rng.choice(parties))
+        player.scheduler.seems_stuck = False  # the later episodes are of interest too
 
 
 def test_generated_episodes_keep_to_generated_models():
@@ -288,7 +358,7 @@ def test_generated_episodes_keep_to_generated_models():
             absences = (names for fault, names in player.begun if fault.until and printed_steps.is_step(fault.target))
             assert all(len(set(names).intersection(nodes)) <= model.may_be_absent(role) for names in absences)
         begun.update(fault.kind for fault, _ in player.begun)
-    assert begun.keys() == {"partition", "pause", "kill", "power", "delay"}
+    assert begun.keys() == {"partition", "pause", "kill", "power", "delay", "drop", "duplicate", "reorder"}
 
 
 @pytest.mark.parametrize(

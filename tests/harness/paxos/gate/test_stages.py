@@ -130,7 +130,9 @@ def judged_change(monkeypatch, tmp_path):
     return run
 
 
-@pytest.mark.parametrize("path", [CHECKER, "nemesis/strategies/consensus/noise.py", "nemesis/scheduling/episodes/a.py"])
+@pytest.mark.parametrize(
+    "path", [CHECKER, "nemesis/strategies/consensus/chains.py", "nemesis/scheduling/episodes/a.py"]
+)
 def test_change_to_the_search_of_a_consensus_gets_the_mistakes_and_no_run_of_the_built_in_paxos(path, judged_change):
     requests, result = judged_change(path)
     assert {type(request) for request in requests} == {FindMistake}

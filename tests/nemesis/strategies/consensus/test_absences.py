@@ -20,7 +20,7 @@ from nemesis.strategies.consensus.run import Run
 from nemesis.strategies.consensus.search import search_faults
 from nemesis.strategies.consensus.time_scale import TimeScale
 from nemesis.strategies.explored import LAGS, Progress, skips_after
-from tests.nemesis.strategies.consensus.test_noise import THREE_REPLICAS, check_within, generated_model
+from tests.nemesis.strategies.consensus.test_search import THREE_REPLICAS, check_within, generated_model
 
 SCALE = TimeScale(Pace(latency_ns=MILLISECOND, takeover_ns=SECOND))
 WITH_SNAPSHOTS = Program(THREE_REPLICAS, SCALE, Printed(skips_instances=True))
@@ -35,7 +35,13 @@ def themes(program, progress, first_seed=0):
 @pytest.mark.parametrize(
     ("printed", "progress", "expected"),
     [
-        pytest.param(Printed(skips_instances=True), LATER, {Theme.LAGS, Theme.IDLE_ABSENCE}, id="snapshots"),
+        pytest.param(Printed(skips_instances=True), LATER, {Theme.IDLE_ABSENCE}, id="short lags need no run"),
+        pytest.param(
+            Printed(skips_instances=True),
+            replace(LATER, played={lag_name(32): 1}),
+            {Theme.LAGS, Theme.IDLE_ABSENCE},
+            id="longer lags",
+        ),
         pytest.param(Printed(), LATER, {Theme.IDLE_ABSENCE}, id="no snapshots"),
         pytest.param(Printed(), replace(LATER, played={Theme.IDLE_ABSENCE.value: 1}), set(), id="only once"),
         pytest.param(Printed(skips_instances=True), Progress(), set(), id="first run"),
@@ -63,9 +69,10 @@ def test_lags_grow_until_a_learner_skips(tried, skipped, expected):
 @pytest.mark.parametrize("seed", range(2 * THEME_PERIOD))
 def test_faults_stay_within_the_fault_model(seed):
     program = WITH_SNAPSHOTS._replace(model=generated_model(random.Random(seed)))
-    circumstances = with_theme(Circumstances(), program, (1, 3)[seed % 2], LATER)
+    progress = replace(LATER, played={lag_name(32): 1} if seed % 4 == 1 else {})
+    circumstances = with_theme(Circumstances(), program, (1, 2, 3, 11)[seed % 4], progress)
     duration_ns = load_of(circumstances, SCALE, seed, runs=1).duration_ns
-    faults = search_faults(Run(program, circumstances, seed, duration_ns, SCALE.recovery_ns, LATER))
+    faults = search_faults(Run(program, circumstances, seed, duration_ns, SCALE.recovery_ns, progress))
     check_within(program.model, faults, duration_ns)
 
 

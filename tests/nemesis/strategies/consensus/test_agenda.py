@@ -16,7 +16,7 @@ from nemesis.strategies.consensus.program import Printed, Program
 from nemesis.strategies.consensus.time_scale import TimeScale
 from nemesis.strategies.consensus.variations import variations_for
 from nemesis.strategies.explored import Explored, Progress, Yield, without_ending
-from tests.nemesis.strategies.consensus.test_noise import ALL_STEPS, THREE_REPLICAS, WITH_LEADER, faults_of
+from tests.nemesis.strategies.consensus.test_search import ALL_STEPS, THREE_REPLICAS, WITH_LEADER, faults_of
 from tests.nemesis.strategies.consensus.test_variations import MUTE_VOTE, VOTE
 
 SCALE = TimeScale(Pace(takeover_ns=SECOND, renames=True))

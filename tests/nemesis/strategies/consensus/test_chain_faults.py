@@ -12,7 +12,7 @@ from nemesis.strategies.consensus.chain_faults import episode_faults
 from nemesis.strategies.consensus.chains import Company, Ending, Point, Restart, Stop, Victim, Way, plain_chains
 from nemesis.strategies.consensus.program import Printed
 from nemesis.tolerance.fault_model import USUAL_KINDS
-from tests.nemesis.strategies.consensus.test_noise import ALL_STEPS, WITH_LEADER
+from tests.nemesis.strategies.consensus.test_search import ALL_STEPS, WITH_LEADER
 from tests.nemesis.strategies.consensus.test_variations import (
     MUTE_VOTE,
     NO_PROMISE,

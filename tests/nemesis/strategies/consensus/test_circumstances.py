@@ -10,7 +10,7 @@ from nemesis.strategies.consensus.circumstances import Links, circumstances_of, 
 from nemesis.strategies.consensus.program import Program
 from nemesis.strategies.consensus.time_scale import TimeScale
 from nemesis.tolerance.fault_model import allowed_kinds
-from tests.nemesis.strategies.consensus.test_noise import ALL_STEPS, THREE_REPLICAS, faults_of
+from tests.nemesis.strategies.consensus.test_search import ALL_STEPS, THREE_REPLICAS, faults_of
 
 SCALE = TimeScale(Pace(latency_ns=MILLISECOND, takeover_ns=SECOND))
 PROGRAM = Program(THREE_REPLICAS, SCALE, ALL_STEPS)
@@ -18,12 +18,15 @@ PROGRAM = Program(THREE_REPLICAS, SCALE, ALL_STEPS)
 
 def features(seed, program=PROGRAM):
     one = circumstances_of(program, seed)
-    return one.is_dense, one.has_crashes, one.links, bool(one.forming_kinds), one.noise is None
+    return one.is_dense, one.has_crashes, one.links, bool(one.forming_kinds), one.dense_share > 0.5
 
 
 def test_each_pair_of_circumstances_meets():
     runs = list(map(features, range(300)))
-    for first, second in combinations(zip(*runs, strict=True), 2):
+    columns = list(zip(*runs, strict=True))
+    for first, second in combinations(columns, 2):
+        if (first, second) == (columns[1], columns[4]):  # a run without crashes plays only chains
+            continue
         assert len(set(zip(first, second, strict=True))) == len(set(first)) * len(set(second))
 
 

@@ -9,7 +9,7 @@ from nemesis.strategies.consensus.chains import Chain, Company, Point, Restart, 
 from nemesis.strategies.consensus.program import Printed, Program
 from nemesis.strategies.consensus.time_scale import TimeScale
 from nemesis.strategies.consensus.variations import WITH_CRASHES, WITHOUT_CRASHES, variations_for
-from tests.nemesis.strategies.consensus.test_noise import ALL_STEPS, THREE_REPLICAS, WITH_LEADER
+from tests.nemesis.strategies.consensus.test_search import ALL_STEPS, THREE_REPLICAS, WITH_LEADER
 
 SIX = tuple(f"n{number}" for number in range(1, 7))
 SIX_REPLICAS = replace(THREE_REPLICAS, roles={"": SIX}, needed={"": 4}, restarting=SIX, takers=SIX)

@@ -9,7 +9,7 @@ from harness.backends.virtual.tracer.printed_steps import StepFinder
 from harness.consensus.running.client_moments import ClientMoments
 from nemesis.triggers.printed_steps import ACCEPTED, LEARNED, PROMISED, STEP, Party
 from tests.nemesis.scheduling.test_episodes import Player, cut
-from tests.nemesis.strategies.consensus.test_noise import THREE_REPLICAS
+from tests.nemesis.strategies.consensus.test_search import THREE_REPLICAS
 
 PATTERNS = {
     PROMISED: r"promised (?P<instance>\d*) (?P<ballot>\d+)",

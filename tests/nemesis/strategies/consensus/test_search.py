@@ -84,9 +84,11 @@ def test_generated_faults_respect_generated_models():
     assert used == USUAL_KINDS
 
 
-def test_without_a_limit_all_nodes_restart_together():
-    faults = [fault for seed in range(35) for fault in faults_of(THREE_REPLICAS, TimeScale(Pace()), seed)]
-    assert any(fault.kind == "power" and fault.target == "agent:n1,n2,n3" for fault in faults)
+def test_only_a_program_that_starts_its_own_agents_gets_timed_faults():
+    alone = FaultModel({"": ("n1",)}, {"": 1}, (), USUAL_KINDS, ("n1",), in_flight=("lost", "held"))
+    for model, is_timed in ((THREE_REPLICAS, False), (alone, True)):
+        faults = [fault for seed in range(35) for fault in faults_of(model, TimeScale(Pace()), seed)]
+        assert any(fault.at_ns for fault in faults) == is_timed
 
 
 @pytest.mark.parametrize("takeover_ms", [70, 700, 14_000])

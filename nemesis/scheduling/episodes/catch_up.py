@@ -1,0 +1,38 @@
+"""Follows how far the learners are, for the event ``step:caught-up``."""
+
+from collections.abc import Callable
+
+from nemesis.triggers.printed_steps import LEARNED, Party, PrintedStep
+
+ENOUGH_DECISIONS = 2
+"""A learner may notice what it lacks only from a later decision. Many more could rescue it, as by causing a snapshot."""
+
+
+class CatchUp:
+    def __init__(self, *, needs_all: bool) -> None:
+        """Without ``needs_all``, one learner is enough."""
+        self._needs_all = needs_all
+        self._positions: dict[str, int] = {}
+        """Instance -> how many others had been decided before it."""
+        self._furthest: dict[Party, int] = {}
+        """Each learner's highest position."""
+        self._goal = 0
+
+    def begin(self) -> None:
+        """Only the instances that are decided from now on count."""
+        self._goal = len(self._positions)
+
+    @property
+    def has_enough_decisions(self) -> bool:
+        return len(self._positions) - self._goal >= ENOUGH_DECISIONS
+
+    def add(self, step: PrintedStep, is_running: Callable[[Party], bool]) -> bool:
+        """Returns whether the step is the event."""
+        if step.kind != LEARNED:
+            return False
+        position = self._positions.setdefault(step.instance, len(self._positions))
+        self._furthest[step.party] = max(position, self._furthest.get(step.party, 0))
+        if position < self._goal:
+            return False
+        behind = (learner for learner, furthest in self._furthest.items() if furthest < self._goal)
+        return not self._needs_all or not any(map(is_running, behind))

@@ -1,0 +1,120 @@
+"""An episode of dense faults: noisy links for a few units of time, and meanwhile one crash or cut after the other.
+
+Chains find the mistakes that need a certain order of ballots. These faults find those in storage and recovery, and
+whatever no chain was made for. Each episode uses only some kinds of fault, since one kind can hide what another shows.
+"""
+
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
+
+from nemesis.draws import Draw, between, choice
+from nemesis.faults import Fault, Parameter
+from nemesis.faults.fault import LONGEST_NS
+from nemesis.faults.partition import HELD, LOST
+from nemesis.plan import MILLISECOND
+from nemesis.strategies.consensus.program import Program, can_restart
+from nemesis.strategies.consensus.stage_faults import Stage, StageFaults, on_links, one_way
+from nemesis.strategies.consensus.stop_events import RENAMED, SENT, crash_at_write, nth
+from nemesis.strategies.explored import DENSE_FAULTS
+from nemesis.triggers.printed_steps import STEP
+
+LENGTH_UNITS = (6, 12)
+LOSSES = (0, 0.1, 0.3)
+DUPLICATES = (0, 0.1)
+LATE_SHARES = (0, 0.05, 0.3)
+LATE_UNITS = 7
+JITTER_UNITS = (0.05, 0.1, 0.4)
+CRASH_SHARES = (0.5, 0.7, 0.9)
+"""Of the strikes. The others cut a node off."""
+GAP_UNITS = 1.2
+"""The longest time between two strikes, not counting the wait for the trigger."""
+TRIGGER_UNITS = 1.5
+"""A strike is skipped if its trigger takes longer, as it does in a program that has no such step."""
+DOWN_UNITS = (0, 0, 0.5, 2)
+CUT_UNITS = (1.5, 5)
+SENDS = 6
+ALL_SHARE = 0.15
+"""So many crashes hit all nodes of a role, since a quorum hides what a single one forgets."""
+RECOVERY_SHARE = 0.2
+RECOVERY_STEPS = 4
+TORN_SHARE = 0.5
+KILL_SHARE = 0.25
+
+
+def dense_faults(program: Program, draw: Draw) -> list[Fault]:
+    stages = filter(None, _DenseEpisode(program, draw).stages())
+    numbered = ((number, fault) for number, stage in enumerate(stages, 1) for fault in stage)
+    return [replace(fault, stage=number, scenario=DENSE_FAULTS) for number, fault in numbered]
+
+
+class _DenseEpisode:
+    def __init__(self, program: Program, draw: Draw) -> None:
+        self._program = program
+        self._model = program.model
+        self._draw = draw
+        self._faults = StageFaults(program, draw)
+        self._length_units = between(draw, *LENGTH_UNITS)
+
+    def stages(self) -> Iterator[Stage]:
+        """The noise keeps the episode going between two strikes. Those for which it is too short are skipped."""
+        length_ns = self._ns(self._length_units)
+        yield [replace(fault, at_ns=None, trigger=SENT, duration_ns=length_ns) for fault in self._noise()]
+        crash_share = choice(self._draw, CRASH_SHARES) if can_restart(self._model) else 0
+        gap_units = GAP_UNITS if crash_share else max(CUT_UNITS)
+        for _ in range(round(self._length_units / gap_units)):
+            wait_ns = self._ns(self._draw() * gap_units)
+            for stage in self._crash() if self._draw() < crash_share else [self._cut()]:
+                yield [replace(fault, wait_ns=wait_ns, within_ns=self._ns(TRIGGER_UNITS)) for fault in stage]
+                wait_ns = 0
+
+    def _noise(self) -> Iterator[Fault]:
+        """Equal noise on all links mostly slows the protocol down, so it may also be in one direction of the proposers'."""
+        model = self._model
+        jitter_ns = min(LONGEST_NS, self._ns(choice(self._draw, JITTER_UNITS)))
+        yield from on_links(model, "delay", model.nodes, "in", delay_ns=0, jitter_ns=jitter_ns)
+        if self._program.scale.pace.streams_only:
+            return
+        late_ns = min(LONGEST_NS, self._ns(LATE_UNITS))
+        yield from self._on_some_links("drop", LOSSES)
+        yield from self._on_some_links("duplicate", DUPLICATES, jitter_ns=late_ns)
+        yield from self._on_some_links("reorder", LATE_SHARES, jitter_ns=late_ns)
+
+    def _on_some_links(self, kind: str, shares: Sequence[float], **params: Parameter) -> Iterator[Fault]:
+        model = self._model
+        nodes, way = choice(self._draw, ((model.nodes, "in"), (model.takers, "in"), (model.takers, "out")))
+        return on_links(model, kind, nodes, way, probability=choice(self._draw, shares), **params)
+
+    def _cut(self) -> Stage:
+        length_ns = self._ns(min(CUT_UNITS) + self._draw() * (max(CUT_UNITS) - min(CUT_UNITS)))
+        target = choice(self._draw, ("author", "author,others", "others"))
+        stage = self._faults.cut(self._send(), target, "", choice(self._draw, (LOST, HELD)), length_ns)
+        direction = choice(self._draw, ("", "", "mute", "deaf"))
+        return [replace(fault, until=None) for fault in (one_way(stage, direction) if direction else stage)]
+
+    def _crash(self) -> Iterator[Stage]:
+        """The second crash, if any, comes at one of the next file operations, which are mostly those of the recovery."""
+        kind, at_write = crash_at_write(self._program, prefers_kill=self._draw() < KILL_SHARE)
+        triggers = [self._send(), self._send(), at_write, at_write]
+        if self._program.scale.pace.renames:
+            triggers.append(RENAMED)
+        target = "author,others" if self._draw() < ALL_SHARE else "author"
+        if self._draw() >= RECOVERY_SHARE:
+            down_ns = self._ns(choice(self._draw, DOWN_UNITS))
+            yield [self._crash_of(kind, choice(self._draw, triggers), target, down_ns)]
+            return
+        yield [self._crash_of(kind, choice(self._draw, triggers), target, MILLISECOND)]
+        in_recovery = nth(between(self._draw, 1, RECOVERY_STEPS), choice(self._draw, triggers[2:]))
+        yield [self._crash_of(kind, in_recovery, "author", MILLISECOND)]
+
+    def _crash_of(self, kind: str, trigger: str, target: str, down_ns: int) -> Fault:
+        is_torn = kind == "power" and self._draw() < TORN_SHARE
+        params: dict[str, Parameter] = {"unsynced": "torn"} if is_torn else {}
+        return Fault(kind, STEP + target, trigger=trigger, duration_ns=down_ns, params=params)
+
+    def _send(self) -> str:
+        return nth(between(self._draw, 1, SENDS), SENT)
+
+    def _ns(self, units: float) -> int:
+        time_ns = int(units * self._program.scale.unit_ns) // MILLISECOND * MILLISECOND
+        return max(MILLISECOND, time_ns)

@@ -1,0 +1,42 @@
+"""Puts dense faults and waits for the recovery between the other episodes of a run."""
+
+from collections.abc import Iterator, Sequence
+
+from nemesis.draws import Draw, stream
+from nemesis.faults.fault import UNTIL_THE_END
+from nemesis.strategies.consensus.dense_faults import dense_faults
+from nemesis.strategies.consensus.operator_steps import Episode
+from nemesis.strategies.consensus.recovery_waits import recovery_wait, without_minority
+from nemesis.strategies.consensus.run import Run
+from nemesis.strategies.consensus.stop_events import DECIDED
+
+WAIT_SHARE = 0.4
+"""Of the chains. The next one also tests something if it begins while the nodes still recover."""
+MOST_IN_A_ROW = 8
+
+
+def with_dense_faults(run: Run, episodes: Sequence[Episode]) -> list[Episode]:
+    draw = stream(f"{run.seed}/dense")
+    program = run.program
+    if program.printed.single_decree:  # it has time for one episode
+        is_dense = draw() < run.circumstances.dense_share / 2 or not program.can_take_agents_away
+        return [Episode(dense_faults(program, draw))] if is_dense else list(episodes)
+    mixed = [Episode(without_minority(program, draw, DECIDED, "proposer"))] if _has_stalled_in_trial(run) else []
+    for episode in episodes:
+        mixed += _dense_episodes(run, draw)
+        is_last = any(fault.kind == "kill" and fault.duration_ns == UNTIL_THE_END for fault in episode.faults)
+        waits = not is_last and (episode.has_lag or draw() < WAIT_SHARE)
+        mixed.append(episode._replace(wait=recovery_wait(program, draw)) if waits else episode)
+    return mixed
+
+
+def _dense_episodes(run: Run, draw: Draw) -> Iterator[Episode]:
+    for _ in range(MOST_IN_A_ROW):
+        if draw() >= run.circumstances.dense_share:
+            return
+        yield Episode(dense_faults(run.program, draw), wait=recovery_wait(run.program, draw))
+
+
+def _has_stalled_in_trial(run: Run) -> bool:
+    """The first run then begins with the same fault, and checks it."""
+    return not run.progress.runs and run.program.scale.pace.waited_ns > 0

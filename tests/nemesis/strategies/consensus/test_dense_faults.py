@@ -1,0 +1,85 @@
+"""Dense faults and the waits for a recovery, among the episodes of a run."""
+
+from itertools import groupby
+
+import pytest
+from msgspec.structs import replace
+
+from nemesis.draws import stream
+from nemesis.plan import MILLISECOND, SECOND, Pace
+from nemesis.strategies.consensus.circumstances import circumstances_of
+from nemesis.strategies.consensus.dense_faults import dense_faults
+from nemesis.strategies.consensus.program import Program
+from nemesis.strategies.consensus.run import Run
+from nemesis.strategies.consensus.search import search_faults
+from nemesis.strategies.consensus.time_scale import TimeScale
+from nemesis.strategies.explored import DENSE_FAULTS, MINORITY_DOWN, WAIT_FOR_LEARNERS, Progress
+from nemesis.tolerance.fault_model import allowed_kinds
+from tests.nemesis.strategies.consensus.test_search import THREE_REPLICAS, WITH_LEADER
+
+PACE = Pace(latency_ns=MILLISECOND, takeover_ns=SECOND)
+PROGRAM = Program(THREE_REPLICAS, TimeScale(PACE), WITH_LEADER)
+WAITS = {WAIT_FOR_LEARNERS, MINORITY_DOWN}
+
+
+def many_episodes(program=PROGRAM):
+    return [fault for seed in range(40) for fault in dense_faults(program, stream(str(seed)))]
+
+
+def scenarios(seed, program=PROGRAM, runs=1):
+    circumstances = circumstances_of(program, seed, is_first=not runs)
+    scale = program.scale
+    faults = search_faults(Run(program, circumstances, seed, scale.duration_ns, scale.recovery_ns, Progress(runs)))
+    return [scenario for (episode, scenario), _ in groupby((one.episode, one.scenario) for one in faults) if episode]
+
+
+def test_power_fails_before_syncs_and_tears_writes():
+    cuts = [fault for fault in many_episodes() if fault.kind == "power"]
+    assert any("before file:sync" in cut.trigger and cut.params == {"unsynced": "torn"} for cut in cuts)
+    assert any(cut.target == "step:author,others" for cut in cuts)
+
+
+@pytest.mark.parametrize(
+    ("changes", "pace", "kinds"),
+    [
+        pytest.param({}, PACE, "delay drop duplicate reorder partition kill power", id="datagrams"),
+        pytest.param({}, replace(PACE, streams_only=True), "delay partition kill power", id="streams"),
+        pytest.param({"restarting": ()}, replace(PACE, streams_only=True), "delay partition", id="no restarts"),
+        pytest.param(
+            {"kinds": allowed_kinds(["power"])}, replace(PACE, streams_only=True), "delay partition kill", id="no power"
+        ),
+    ],
+)
+def test_faults_fit_the_transport_and_the_fault_model(changes, pace, kinds):
+    program = Program(replace(THREE_REPLICAS, **changes), TimeScale(pace))
+    assert {fault.kind for fault in many_episodes(program)} == set(kinds.split())
+
+
+def test_times_follow_the_pace():
+    slower = PROGRAM._replace(scale=TimeScale(replace(PACE, takeover_ns=10 * SECOND)))
+    usual_ns, slow_ns = (sum(fault.wait_ns for fault in many_episodes(one)) for one in (PROGRAM, slower))
+    assert slow_ns == pytest.approx(10 * usual_ns, rel=0.05)
+
+
+def test_no_strike_waits_for_its_trigger_without_a_limit():
+    assert all(fault.within_ns for fault in many_episodes() if fault.stage > 1)
+
+
+def test_dense_faults_begin_with_the_second_run_and_share_it_with_chains():
+    assert DENSE_FAULTS not in scenarios(0, runs=0)
+    assert {DENSE_FAULTS} < set(scenarios(1)) - WAITS
+
+
+def test_each_dense_episode_is_followed_by_a_wait():
+    played = scenarios(1)
+    assert all(played[at + 1] in WAITS for at, scenario in enumerate(played) if scenario == DENSE_FAULTS)
+
+
+def test_nobody_waits_for_a_system_that_waives_progress():
+    waived = PROGRAM._replace(printed=WITH_LEADER._replace(claims_progress=False))
+    assert WAITS.isdisjoint(scenarios(1, waived))
+
+
+def test_first_run_repeats_a_stall_of_the_trial():
+    stalled = PROGRAM._replace(scale=TimeScale(Pace(latency_ns=MILLISECOND, waited_ns=30 * SECOND)))
+    assert scenarios(0, stalled, runs=0)[0] == MINORITY_DOWN
