@@ -2,6 +2,7 @@
 
 import math
 import queue
+from collections import Counter
 from contextlib import suppress
 from itertools import groupby, pairwise
 from pathlib import Path
@@ -104,7 +105,20 @@ def test_every_phase_keeps_to_max_rate(system, max_rate, clients, refusing):
 @pytest.mark.parametrize("max_rate", [math.inf, 0.1])
 def test_probes_follow_the_rate_even_above_max_rate(system, max_rate):
     system.max_rate = max_rate
+    system.recovery_s = 50
     assert len(system.run([("probe", 50)])) == pytest.approx(50, rel=0.2)
+
+
+def test_probes_become_rare_in_a_wait_beyond_the_recovery_time(system):
+    assert 40 < len(system.run([("probe", 300)])) < 80
+
+
+def test_load_trickles_and_is_held_until_it_is_released(system):
+    system.run([("start", 0), ("trickle", 10), ("hold", 10), ("release", 10)], clients=3)
+    bursts = Counter(at_s for at_s, _, _ in system.offers)
+    assert {size for at_s, size in bursts.items() if at_s < 20} == {1}
+    assert {size for at_s, size in bursts.items() if at_s >= 20} == {3}
+    assert not any(10 <= at_s < 20 for at_s in bursts)
 
 
 def test_refused_value_goes_to_the_next_node_and_then_straight_to_the_one_that_took_it(system):
