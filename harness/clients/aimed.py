@@ -10,7 +10,7 @@ from collections import Counter
 from typing import Any
 
 from harness.clients.black_box import BlackBoxClients
-from harness.clients.courier import dismiss
+from harness.clients.courier import Courier, dismiss
 from harness.record.aimed_reads import Moment
 from harness.workloads.workload import Request
 
@@ -29,6 +29,7 @@ class AimedRequests:
         """The change that was acknowledged last, and its answer."""
         self._absent: dict[int, int] = {}
         """The position of each node that is cut off or paused -> how many more reads it gets."""
+        self._single_changes = 0
         clients.on_change = self._read_at_absent_nodes
 
     def execute(self, moment: Moment, node: int) -> None:
@@ -43,6 +44,25 @@ class AimedRequests:
         self._read(position, moment)
         if moment is Moment.ELECTED:
             self._change(position)
+
+    def change_once(self) -> None:
+        """Send a single change, although the load is held. It goes to the next node only if one refuses it."""
+        clients = self._clients
+        if self._latest is None or not clients.workload.can_probe():
+            return
+        method = "write" if "write" in clients.workload.weights else self._latest[0].f
+        with clients.lock:
+            change = clients.workload.next_of(clients.plan.workload.clients, method)
+        if change is not None:
+            self._single_changes += 1
+            arguments = (change, self._single_changes % len(clients.numbers))
+            threading.Thread(target=self._deliver, args=arguments, name="aimed", daemon=True).start()
+
+    def _deliver(self, change: Request, position: int) -> None:
+        courier = Courier(self._clients)
+        courier.position = position
+        courier.ask(change)
+        courier.close()
 
     def _read_at_absent_nodes(self, change: Request, answer: Any) -> None:
         self._latest = change, answer

@@ -188,6 +188,8 @@ class _Load:
         match words:
             case ["aim", moment, node]:
                 self._aimed.execute(aimed_reads.Moment(moment), int(node))
+            case ["probe", "1"]:
+                self._aimed.change_once()
             case ["avoid", node]:
                 self._clients.gone.add(int(node))
             case ["act", key, action, node]:

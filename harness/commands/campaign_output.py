@@ -109,6 +109,8 @@ def _command_after_pass(result: CampaignResult) -> str:
     """Confirm a fix, or else search at least twice as long."""
     for finding in filter(_awaits_retest, result.earlier_findings):
         return finding.command
+    if result.scope and result.scope.is_without_faults:  # a longer search would inherit that
+        return ""
     context = click.get_current_context(silent=True)
     command = "run" if context and context.command.name == "run" else "simulate"
     longer = next(text for text, seconds in LONGER_SEARCHES.items() if seconds >= 2 * result.wall_s)

@@ -126,7 +126,7 @@ RULES = {
     ),
     AIDED_LEARNER: Rule(
         "a learner that does not catch up while no values are submitted",
-        "a few new values are enough for it to begin",
+        "two new values are enough for it to begin",
         is_warning=True,
     ),
     UNLEARNED_INSTANCE: Rule(

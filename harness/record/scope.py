@@ -35,6 +35,8 @@ class Scope(msgspec.Struct, frozen=True, omit_defaults=True):
 
     Both include the campaigns that it continues.
     """
+    is_without_faults: bool = False
+    """Whether no run had a fault in its plan."""
     has_clients: bool = False
     has_storms: bool = False
     """Whether the system also gets the faults of any ``System``."""
@@ -55,6 +57,7 @@ class Scope(msgspec.Struct, frozen=True, omit_defaults=True):
             transports=tuple(sorted(set().union(*observed))) if observed else None,
             pace=self.pace or other.pace,
             has_takeover=self.has_takeover or other.has_takeover,
+            is_without_faults=self.is_without_faults and other.is_without_faults,
             sizes=dict(Counter(self.sizes) + Counter(other.sizes)),
             service=dict(Counter(self.service) + Counter(other.service)),
             circumstances={

@@ -115,6 +115,8 @@ def never_happened(
         return ""
     counts = observable(counts)
     scope = scope or Scope("")
+    if is_search and scope.is_without_faults:
+        return "No run had a fault, so little was tested. If you passed `--faults none`, leave it out."
     gaps = list(_gaps(counts, scope))
     advice = list(_obstacles(counts, not_tried, scope)) if is_search else []
     if gaps and not advice:
@@ -124,7 +126,10 @@ def never_happened(
 
 
 def _missing_patterns(counts: Counts, scope: Scope) -> Iterator[str]:
-    if SECOND_BALLOT not in counts and scope.has_invariants:
+    if SECOND_BALLOT not in counts and scope.has_clients:
+        yield "The learners and the clients' results were checked, but no votes."
+        yield "A classic Paxos or a Raft shows its mistakes sooner if it declares `promised` and `accepted`."
+    elif SECOND_BALLOT not in counts and scope.has_invariants:
         yield "Only the learners and your own invariants were checked, and few mistakes reach them."
         yield 'A Raft or a classic Paxos can also print its votes; see "Promises and votes" in the manual.'
     elif SECOND_BALLOT not in counts:
@@ -147,7 +152,8 @@ def _gaps(counts: Counts, scope: Scope) -> Iterator[str]:
     elif counts.get(AFTER_CHOICE) == 0:
         yield "No ballot followed a chosen value."
     if counts.get(SKIPS) == 0:
-        yield f"No learner skipped instances, so no snapshot was tested; make one at least every {max(LAGS)} instances."
+        yield "No learner skipped instances, so no snapshot was tested."
+        yield f"A long search reaches those that are made at least every {max(LAGS)} instances."
     elif counts.get(DISTURBED_SKIPS) == 0:
         yield "No fault came while a learner caught up from a snapshot."
 
@@ -162,7 +168,9 @@ def _obstacles(counts: Counts, not_tried: Sequence[str], scope: Scope) -> Iterat
     elif not counts[DURING_ABSENCE]:
         yield "Nothing was decided while an agent was away: let the program run for longer."
     if counts.get(COMPETING) == 0:
-        yield "No two proposers had values at the same time: give values to several of them."
+        has_several = sum(name.startswith(WITHOUT) for name in counts) > 1
+        remedy = "search for longer" if has_several else "give values to several of them"
+        yield f"No two proposers had values at the same time: {remedy}."
     if counts.get(HANDED_OVER) == 0 and SECOND_BALLOT not in counts:
         yield "No instance was finished while its first learner was away."
     if "kill" in not_tried:

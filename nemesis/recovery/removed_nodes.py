@@ -70,6 +70,12 @@ class RemovedNodes:
             if call.outcome != RUNNING and call.verified_ns is None:
                 call.verified_ns = now_ns
 
+    def note_settled(self, outcomes: Mapping[str, str], since_ns: int) -> None:
+        """The calls that had ended at ``since_ns``, by these outcomes, can no longer take effect."""
+        for call in self._calls:
+            if outcomes.get(call.key, RUNNING) != RUNNING and call.verified_ns is None:
+                call.verified_ns = since_ns
+
     def current(self) -> dict[int, str]:
         """Node -> an action that may have removed it."""
         removing = removing_actions(self.declared, self.undoes)
@@ -79,6 +85,11 @@ class RemovedNodes:
             if call.action in removing:
                 removals.append(call)
         return {removal.node: removal.action for removal in removals}
+
+    def ever(self) -> set[int]:
+        """Also the nodes that are back."""
+        removing = removing_actions(self.declared, self.undoes)
+        return {call.node for call in self._calls if call.action in removing}
 
     def _has_undone(self, call: _Call, removal: _Call) -> bool:
         is_its_undo = call.node == removal.node and self.undoes.get(call.action) == removal.action

@@ -108,8 +108,9 @@ def caveats_of(outcome: Outcome) -> Caveats:
     if outcome.verdict == "PASS":
         counts = outcome.situation_counts
         is_search = not isinstance(outcome, Results)
+        is_calm_search = is_search and outcome.scope is not None and outcome.scope.is_without_faults
         caveats = caveats._replace(
-            situations=situation_lines(counts),
+            situations=[line for line in situation_lines(counts) if line.times or not is_calm_search],
             never_happened=never_happened(
                 counts, is_search=is_search, not_tried=outcome.not_tried, scope=outcome.scope
             ),

@@ -3,7 +3,7 @@
 Few systems promise to serve under every fault, so these are warnings. All times are on the record's clock.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise
 from typing import NamedTuple
@@ -50,9 +50,35 @@ def lasting_outages(case: Case) -> Iterator[Excuse]:
         at_node = [call for call in case.calls if call.node == number]
         for period in _of_node(case, node, at_node, of_cluster):
             peers = serving(case, period)
-            if len(peers) >= LEAST_SERVING_PEERS:
+            if len(peers) >= LEAST_SERVING_PEERS and not _may_be_follower(case, period, at_node):
                 although = f"it could connect to {joined(peers)}, which served"
                 yield _warning(case, f"{node} served nothing", period, although, at_node)
+
+
+def _may_be_follower(case: Case, period: Period, at_node: Sequence[Call]) -> bool:
+    """Whether the node mostly refused, while the others served only in turn, as leaders do."""
+    attempts = _failed_within(period, at_node)
+    has_refused = 2 * sum(call.type == "fail" for call in attempts) > len(attempts)
+    return has_refused and not _served_side_by_side(case, period)
+
+
+def _served_side_by_side(case: Case, period: Period) -> bool:
+    """Whether one node served a function in the middle of another node's unbroken series of successes."""
+    begin_ns, end_ns = period
+    series_since_ns: dict[tuple[str, int], int] = {}
+    latest: dict[str, dict[int, Call]] = defaultdict(dict)
+    for call in case.calls:
+        if not begin_ns <= call.call_ns < end_ns:
+            continue
+        if call.type != "ok" or call.ret_ns is None:
+            series_since_ns.pop((call.f, call.node), None)
+            continue
+        since_ns = series_since_ns.setdefault((call.f, call.node), call.ret_ns)
+        others = (other for node, other in latest[call.f].items() if node != call.node)
+        if any(since_ns <= other.call_ns and (other.ret_ns or 0) <= call.call_ns for other in others):
+            return True
+        latest[call.f][call.node] = call
+    return False
 
 
 def _may_have_fixed_leader(case: Case, period: Period) -> bool:
@@ -171,7 +197,10 @@ def _warning(case: Case, what: str, period: Period, although: str, calls: Sequen
     begin_ns, end_ns = (time_ns - case.started_ns for time_ns in period)
     active = (fault for fault in Recording(case).faults if fault.start_ns < end_ns and fault.end_ns > begin_ns)
     longest = max(active, key=lambda fault: min(fault.end_ns, end_ns) - max(fault.start_ns, begin_ns), default=None)
-    during = f"during {longest.label}" if longest else "without a fault"
+    during = "without a fault"
+    if longest:
+        covers_most = 2 * (min(longest.end_ns, end_ns) - max(longest.start_ns, begin_ns)) >= end_ns - begin_ns
+        during = f"during {longest.label}" if covers_most else f"partly during {longest.label}"
     [(error, _)] = Counter(call.error or "no answer" for call in _failed_within(period, calls)).most_common(1)
     text = (
         f"{what} for {span(end_ns - begin_ns)} from {instant(begin_ns)}, {during}, although {although}; "

@@ -1,6 +1,6 @@
 """Handles operator actions that seem to take a node out of service, although ``removes_node`` does not list them."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from msgspec.structs import replace
 
@@ -20,13 +20,17 @@ def excuses(case: Case) -> Iterator[Excuse]:
         yield Excuse(UNDECLARED_REMOVAL, f"{text}; if no action does, add `removes_node = ()`")
 
 
-def with_hint(case: Case, outage: Violation) -> Violation:
-    """Name an earlier action that sounds like a removal, and that was not treated as one."""
+def with_hint(case: Case, outage: Violation, nodes: Collection[str] = ()) -> Violation:
+    """Name an earlier action that sounds like a removal, and that was not treated as one.
+
+    ``nodes``: those that are to blame, if the violation's agents and time are only its evidence.
+    """
+    until_ns = case.ended_ns if nodes else outage.time_ns
     known = {action for row in verifications(case) for action in row.evidence.get("removed", {}).values()}
     for row in case.faults:
-        if row.kind == "action" and row.is_planned and row.time_ns < outage.time_ns:
+        if row.kind == "action" and row.is_planned and row.time_ns < until_ns:
             action = str(case.plan.faults[row.fault].params.get("name"))
-            if REMOVES_NODE.search(action) and action not in known and set(row.targets) & set(outage.agents):
+            if REMOVES_NODE.search(action) and action not in known and set(row.targets) & set(nodes or outage.agents):
                 return replace(outage, sentence=f"{outage.sentence.rstrip('.')}. {_advice(action)}")
     return outage
 

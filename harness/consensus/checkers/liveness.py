@@ -8,9 +8,9 @@ Rules
 * progress/stalled: a value that is submitted after the last fault is learned, if enough agents are alive. Values are
   also learned in each period without faults that is longer than `recovery_s`.
 * progress/lost-request: a value that an agent has `received` is learned, unless that agent dies.
-* catch-up/learner-behind: each learner that was not killed for good learns the instances that others had learned when
-  the last fault ended, and a value that was submitted after it. Exit code 0 is no excuse. If it needs a few more values
-  for that, it gets a warning. It never gets a stream of them.
+* catch-up/learner-behind: each learner that was not killed for good or removed learns the instances that others had
+  learned when the last fault ended, and a value that was submitted after it. Exit code 0 is no excuse. If it needs two
+  more values for that, it gets a warning. If it needs a stream of them, it fails.
 * catch-up/gap: an instance is learned if a later one is, unless the program also leaves out numbers without a fault.
 """
 
@@ -23,10 +23,11 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox import recovery
+from harness.checkers.blackbox import recovery, undeclared_removals
 from harness.checkers.blackbox.facts import note
 from harness.checkers.blackbox.stalled_majority import stalls
 from harness.checkers.case import Case, conclude
+from harness.checkers.learned_values import LearnedValues
 from harness.checkers.recording import InjectedFault, Recording
 from harness.consensus.checkers import missing_decisions
 from harness.consensus.checkers.agreement import no_match
@@ -39,8 +40,8 @@ from harness.consensus.checkers.crashed_agents import (
     may_be_killed_child,
 )
 from harness.consensus.checkers.instance_gaps import Gaps
-from harness.consensus.checkers.known_quorums import first_change_of_model_ns
-from harness.consensus.checkers.printed_record import ConsensusRecord, Step, quoted, record_of
+from harness.consensus.checkers.known_quorums import REMOVED_NOTE, has_harmed_disk, last_removed_ns
+from harness.consensus.checkers.printed_record import ConsensusRecord, Step, quoted, record_of, values_of
 from harness.consensus.checkers.quiet_periods import (
     BEHIND_RULE,
     PROBES_FOR_EACH_NODE,
@@ -61,6 +62,8 @@ ABOUT_CATCH_UP = "After the faults, each learner learns what the others have lea
 TOO_COSTLY_NOTE = "recovery_too_costly"
 AIDED_NOTE = "still_behind"
 """The learners that had not caught up in silence, when a few more values were submitted."""
+STUCK_NOTE = "stuck_learners"
+"""Those that have then made up for nothing within the recovery time. What they learn after this note does not count."""
 SKIPPED = ". It has learned later instances; if it may skip some, as after a snapshot, set skips_instances = True"
 GAP_RULE = "catch-up/gap"
 QUEUE_LOCK = "a process that is killed while it holds the lock of a Queue blocks the others"
@@ -92,6 +95,9 @@ class Liveness:
         self._healed_ns = (case.healed_ns or case.ended_ns) - case.started_ns
         self._alive = note(case, ALIVE_NOTE)
         self._finished = finished_nodes(case)
+        removed = note(case, REMOVED_NOTE)
+        self._ever_removed = set(removed.get("ever", ()))
+        self._removed = set(removed.get("now", ())) | (self._ever_removed - self._alive.keys())
         self.late_requests = [request for request in self.record.requests if request.time_ns > self._healed_ns]
 
     @property
@@ -143,14 +149,14 @@ class Liveness:
         declared = self.record.declared
         if check in declared.waived or declared.single_decree or not self.record.decisions:
             return
-        if not self._case.notes(ALIVE_NOTE) or first_change_of_model_ns(self._case) is not None:
+        if not self._case.notes(ALIVE_NOTE) or has_harmed_disk(self._case):
             return
-        if check == PROGRESS and declared.has_clients:
+        if check == PROGRESS and (declared.has_clients or self._ever_removed):
             return
         quiet = QuietPeriods(self._case, self._healed_ns)
         for period in quiet.periods:
             faults = quiet.faults_before(period)
-            down = self._killed_for_good(faults)
+            down = self._killed_for_good(faults) | self._ever_removed
             learners = [learner for learner, node in self.record.learners.items() if node not in down]
             has_ended = any(at_ns < period[1] for node in self._finished for at_ns in finish_times(self._case, node))
             if has_ended or not learners or self._lacking_agents(faults):
@@ -177,8 +183,8 @@ class Liveness:
             return "the system file waives it"
         if self._case.notes("interrupted") and not self._case.notes(ALIVE_NOTE):
             return "the run was interrupted"
-        if first_change_of_model_ns(self._case) is not None:
-            return "an operator action or a disk error may have taken a node out of service"
+        if has_harmed_disk(self._case):
+            return "a disk error may have taken a node out of service"
         if not self._alive:
             return "the program had ended before the faults did"
         if not self.record.decisions and not self._case.plan.faults:
@@ -186,7 +192,7 @@ class Liveness:
         if why := self._lacking_agents(self._run.faults):
             return why
         if not self.expected_learners and self.record.learners:
-            return "all learners were killed"
+            return "all learners were killed or removed" if self._removed else "all learners were killed"
         return ""
 
     def _killed_for_good(self, faults: Sequence[InjectedFault]) -> set[str]:
@@ -197,7 +203,7 @@ class Liveness:
         """Why these faults have left too few agents for progress."""
         declared = self.record.declared
         killed = self._killed_for_good(faults)
-        left = Counter(role for node, role in declared.roles.items() if node not in killed)
+        left = Counter(role for node, role in declared.roles.items() if node not in killed | self._removed)
         for node in sorted(killed):
             role = declared.roles[node]
             if left[role] < declared.needed[role]:
@@ -243,7 +249,8 @@ class Liveness:
 
     @cached_property
     def expected_learners(self) -> dict[str, list[int]]:
-        return self._not_killed(self.record.learners, self.record.decisions)
+        members = {learner: node for learner, node in self.record.learners.items() if node not in self._removed}
+        return self._not_killed(members, self.record.decisions)
 
     @cached_property
     def _knows_submissions(self) -> bool:
@@ -276,7 +283,7 @@ class Liveness:
             if node in self._finished and (debt or self.must_keep_running):
                 yield self._early_exit(node)
             elif debt:
-                yield debt
+                yield debt._replace(violation=undeclared_removals.with_hint(self._case, debt.violation, [node]))
 
     def _early_exit(self, node: str) -> Debt:
         """The others get the recovery time to end too, as they do in a program that runs for a fixed time."""
@@ -288,7 +295,7 @@ class Liveness:
 
     def _old_instances(self, learner: str, crashes_ns: list[int]) -> Debt | None:
         """A restarted learner need not print old values again, and each crash may have cost it one line."""
-        values = self.record.values
+        values = self._values_for(learner)
         if crashes_ns and not self.record.has_numbered_instances:
             return None
         missed = missing_decisions.missed_decisions(values, learner, self._healed_ns)
@@ -304,6 +311,17 @@ class Liveness:
             violation = replace(violation, sentence=violation.sentence + SKIPPED)
         violation = replace(violation, details={"instance": missed[0].instance})
         return Debt(violation, self._last_payment_ns(learner, self._healed_ns))
+
+    def _judged_decisions(self, learner: str) -> list[Step]:
+        """The rest of the run may rescue a stuck learner."""
+        for row in self._case.notes(STUCK_NOTE):
+            if learner in row.evidence["learners"]:
+                return [step for step in self.record.decisions if step.time_ns <= row.time_ns - self._case.started_ns]
+        return self.record.decisions
+
+    def _values_for(self, learner: str) -> LearnedValues[str, Step]:
+        decisions = self._judged_decisions(learner)
+        return self.record.values if decisions is self.record.decisions else values_of(decisions)
 
     def _new_value(self, learner: str, crashes_ns: list[int]) -> Debt | None:
         news = self._new_decisions
@@ -327,16 +345,17 @@ class Liveness:
 
     def _last_payment_ns(self, learner: str, due_ns: int) -> int:
         """When it last printed one of the decisions that were known at ``due_ns``, for the first time since its start."""
-        decisions = self.record.decisions
+        decisions = self._judged_decisions(learner)
         known = [step for step in decisions if step.time_ns <= due_ns]
         old = {step.instance for step in known} | {step.value for step in known}
         own = (step for step in reversed(decisions) if step.agent == learner)
         firsts_ns = {(step.line.incarnation, step.instance or step.value): step.time_ns for step in own}
-        return max([due_ns, *(at_ns for (_, key), at_ns in firsts_ns.items() if key in old)])
+        removed_ns = last_removed_ns(self._case, self.record.learners[learner])
+        return max([due_ns, removed_ns, *(at_ns for (_, key), at_ns in firsts_ns.items() if key in old)])
 
     def _has_skipped(self, learner: str, missed: list[Step]) -> bool:
         """Whether it has learned something newer than all that it lacks."""
-        values = self.record.values
+        values = self._values_for(learner)
         known_ns = (values.first[instance].evidence.time_ns for instance in values.known.get(learner, ()))
         return max(known_ns, default=-1) >= max(step.time_ns for step in missed)
 
@@ -486,8 +505,8 @@ def _result(case: Case, liveness: Liveness, name: str, about: str, summary: str,
         return CheckResult(name, Verdict.PASS, why, about=about, coverage=Coverage(0, 0, coverage.unit, why=why))
     debts = liveness.debts(name)
     advice = f". If the program retries less often than every {planned_span(case.plan.settle_ns)}, raise recovery_s"
-    if name == CATCH_UP and case.notes(AIDED_NOTE):
-        advice = f". A few new values did not help it, and an idle cluster gets no more{advice}"
+    if name == CATCH_UP and case.notes(STUCK_NOTE):
+        advice = f". Two new values did not help it, and an idle cluster gets no more{advice}"
     if restarted := liveness.quorum_restarted():
         advice = (
             f". {joined(restarted)} have all restarted; if they recover from their peers, set max_down to how many may "
@@ -524,6 +543,8 @@ def _aided_learners(case: Case) -> Iterator[Excuse]:
             f"{joined(row.evidence['learners'])} did not catch up until new values were submitted at "
             f"{instant(row.time_ns - case.started_ns)}; in an idle cluster, such a learner may stay behind"
         )
+        if record_of(case).declared.skips_instances:
+            text += ". It may also have installed a snapshot without printing a line"
         yield Excuse(AIDED_LEARNER, text)
 
 

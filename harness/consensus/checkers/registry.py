@@ -25,10 +25,11 @@ from harness.consensus.checkers.known_quorums import first_change_of_model_ns
 from harness.consensus.checkers.pattern_errors import without_misreadings
 from harness.consensus.checkers.printed_record import record_of
 from harness.consensus.checkers.suspicious_steps import descents_in
+from harness.consensus.checkers.tested_scope import transports_of
 from harness.consensus.system import CATCH_UP, NOTE, PATTERNS, PROGRESS
 from harness.record.excuses import in_one_run
 from harness.record.results import CHECK_PREFIX, CheckResult, Coverage, Verdict, Violation
-from nemesis.tolerance.fault_model import needless_on_streams
+from nemesis.tolerance.fault_model import UDP, needless_on_streams
 
 LOG_INVARIANTS = "invariants"
 """The name of the check of ``agreement`` and ``never_decreases``, whose usual name is taken."""
@@ -115,7 +116,8 @@ def not_tried(case: Case, untried: Sequence[str], checks: Sequence[CheckResult])
     """The kinds outside the fault model are no gap, but a skipped check is. A campaign has its own advice for ``votes``."""
     declared = note(case, NOTE)
     in_model = set(untried if declared.get("gets_storms") else declared.get("kinds", untried))
-    if case.plan.pace and case.plan.pace.streams_only:
+    transports = transports_of(case)
+    if (transports and UDP not in transports) or (case.plan.pace and case.plan.pace.streams_only):
         in_model -= needless_on_streams(untried)
     skipped = (CHECK_PREFIX + check.name for check in checks if check.not_tested and check.name != votes.NAME)
     return (*(name for name in untried if name in in_model), *skipped)

@@ -241,7 +241,10 @@ def _of_learners(record: ConsensusRecord, faults: list[InjectedFault], election:
             decided[node] |= instances
     reached = {situations.DURING_ABSENCE: len(all_decided)}
     if declared.has_load and has_nodes:
-        reached[situations.COMPETING] = _competing_values(record)
+        competing = _competing_values(record)
+        has_followers = any(request.is_refused or request.refusals for request in record.requests)
+        if competing or not has_followers:  # where only the leader takes values, none can compete
+            reached[situations.COMPETING] = competing
     if _can_hand_over(record):
         reached[situations.HANDED_OVER] = _handed_over(record, faults)
     return reached | {situations.WITHOUT + node: len(instances) for node, instances in decided.items()}

@@ -8,9 +8,11 @@ from harness.checkers.blackbox.facts import note, verifications
 from harness.checkers.case import Case
 from harness.consensus.checkers.printed_record import ConsensusRecord, record_of
 from harness.consensus.checkers.tried_circumstances import circumstances_in
+from harness.consensus.system import NOTE
 from harness.record import aimed_reads
 from harness.record.scope import Scope
 from nemesis.faults.clients import DONE
+from nemesis.faults.verify import VERIFY
 from nemesis.plan import Pace
 from nemesis.strategies.consensus.time_scale import pace_in_words
 
@@ -23,23 +25,31 @@ def scope_of(case: Case) -> Scope:
     declared = record.declared
     plan = case.plan
     crashes, _, _messages = declared.fault_model.partition("; ")
-    transports = note(case, "network").get("transports" if len(declared.roles) > 1 else "loopback_transports")
+    transports = transports_of(case)
     checks = declared_checks(case)
     return Scope(
         crashes=crashes,
         kinds=declared.kinds,
-        transports=None if transports is None else tuple(transports),
+        transports=transports,
         sizes={_cluster_in_words(record): 1},
         size_advice=_size_advice(record, checks.cluster_sizes),
         pace=pace_in_words(plan.pace or Pace()) if plan.pace or (plan.strategy and plan.virtual.poll_ns) else "",
         has_takeover=bool(plan.pace and plan.pace.takeover_ns),
         has_invariants=bool(checks.agreement or checks.never_decreases),
-        circumstances=circumstances_in(case, None if transports is None else tuple(transports)),
+        circumstances=circumstances_in(case, transports),
+        is_without_faults=all(fault.kind == VERIFY for fault in plan.faults) and plan.storm is None,
         has_clients=declared.has_clients,
         has_storms=declared.gets_storms,
         service=_service_counts(case),
         unchecked=declared.unchecked,
     )
+
+
+def transports_of(case: Case) -> tuple[str, ...] | None:
+    """None in real time, which does not observe them."""
+    has_nodes = len(note(case, NOTE).get("roles", ())) > 1
+    transports = note(case, "network").get("transports" if has_nodes else "loopback_transports")
+    return None if transports is None else tuple(transports)
 
 
 def _service_counts(case: Case) -> dict[str, int]:

@@ -16,6 +16,7 @@ from harness.consensus.checkers.printed_record import REDIRECTED_NOTE
 from harness.consensus.checkers.quiet_periods import TCP_NOTE
 from harness.consensus.fault_model import admits_storms, fault_model
 from harness.consensus.missing_declarations import missing_declarations
+from harness.consensus.running.members import Members
 from harness.consensus.system import CATCH_UP, NOTE, PROGRESS, Declaration, load_hook
 from harness.consensus.trial import pace
 from harness.errors import UserError
@@ -71,6 +72,8 @@ class LogWatch:
         self.model = fault_model(self._system, self._cluster)
         crash_stop = (node.number for node in self._cluster.nodes if node.name not in self.model.restarting)
         run.scheduler.nodes.crash_stop.update(crash_stop)
+        self._members = Members(run)
+        run.fault_listeners.append(self._members.follow_fault)
         self._gone: set[int] = set()
         """The nodes that are down for good."""
         self.probing_ns = probing_ns(run.plan, len(client_nodes(self._system, self._cluster)))
@@ -219,6 +222,7 @@ class LogWatch:
         run = self._run
         up = (view for view in self._backend.agents() if view.up)
         alive = {view.name: [child.pid for child in children_of(run.scheduler.nodes, view.id)] for view in up}
+        self._members.note_removed_nodes()
         run.note(ALIVE_NOTE, (), dict(alive))
         return bool(alive)
 

@@ -16,7 +16,6 @@ from harness.consensus.history import history_of
 from harness.consensus.running.log_watch import FIRST_POLL_NS, PAUSE_NS, LogWatch, validate_steps
 from harness.consensus.running.unaided_wait import UnaidedWait
 from harness.consensus.system import PLUGIN, defines, load_hook
-from harness.consensus.trial import pace
 from harness.errors import UserError
 from harness.record.rows import Operation, RowWriter
 from harness.runs.forming import Forming
@@ -134,18 +133,14 @@ class ConsensusProcedure:
         if not self._log.is_worth_settling:
             return
         self._log.avoid_dead_nodes()
-        if not (self._can_wait_in_silence() and UnaidedWait(self._run, self._log).finds_stuck_learner()):
+        has_stream = bool(load_hook(self._system)) and not self._system.single_decree
+        if not (has_stream and UnaidedWait(self._run, self._log).finds_stuck_learner()):
             self._backend.send_to_clients("probe")
         self._log.await_learners()
         self._backend.send_to_clients("stop")
         self._run.sleep(PAUSE_NS)
         if defines_digest(self._system) and not self._log.has_debts:
             self._run.verify_all_nodes()
-
-    def _can_wait_in_silence(self) -> bool:
-        plan = self._run.plan
-        has_stream = bool(load_hook(self._system)) and not self._system.single_decree
-        return has_stream and bool(plan.faults) and plan.strategy != pace.SCENARIO
 
     def _history(self) -> list[Operation]:
         """It is empty for a single decree, where all values but one must lose."""

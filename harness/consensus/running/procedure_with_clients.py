@@ -3,6 +3,7 @@
 from harness.consensus.fault_model import admits_storms
 from harness.consensus.running.client_moments import ClientMoments
 from harness.consensus.running.log_watch import LogWatch, validate_steps
+from harness.consensus.running.unaided_wait import UnaidedWait
 from harness.consensus.system import PROGRESS, Consensus
 from harness.errors import UserError
 from harness.record import aimed_reads
@@ -11,10 +12,11 @@ from harness.runs.lifecycle import Lifecycle
 from harness.runs.run import Run
 from harness.systems.loading.from_plan import system_of
 from nemesis.backend_interface import Evidence
+from nemesis.faults.clients import RELEASE
 from nemesis.plan import MILLISECOND, Plan
 
 FIRST_PAUSE_NS = 100 * MILLISECOND
-"""The clients have been served by then, so the learners have usually caught up."""
+"""The learners have usually caught up by then."""
 
 
 class ProcedureWithClients(BlackBoxProcedure):
@@ -22,6 +24,7 @@ class ProcedureWithClients(BlackBoxProcedure):
         super().__init__(run, Lifecycle(run, is_strict=isinstance(system_of(run.plan), Consensus)))
         self._log = LogWatch(run, self._lifecycle)
         self._moments = ClientMoments(run, may_skip=self._system.skips_instances)
+        self._has_waited_in_silence = False
 
     @staticmethod
     def validate(plan: Plan) -> None:
@@ -67,7 +70,18 @@ class ProcedureWithClients(BlackBoxProcedure):
         self._log.avoid_dead_nodes()
         if not self._log.is_worth_settling:
             return False
+        if not self._has_waited_in_silence:
+            self._wait_in_silence()
         return PROGRESS in self._system.waived or super().verify()
+
+    def _wait_in_silence(self) -> None:
+        """The load goes on even if a learner is stuck, because the clients' checks need it."""
+        self._has_waited_in_silence = True
+        run = self._run
+        if run.plan.calls or run.scheduler.verification.failed or run.plan.heal != "all":
+            return
+        UnaidedWait(run, self._log, FIRST_PAUSE_NS).finds_stuck_learner()
+        run.backend.send_to_clients(RELEASE)
 
     def before_load_stops(self) -> None:
         """The final power cut would help a learner that is stuck, so it comes only after they have all caught up."""

@@ -88,3 +88,21 @@ def test_outage_of_a_leader_that_was_never_replaced_mentions_failover_s(tmp_path
     load(run, NODES)
     [warning] = caveats_of(run.results()).warnings
     assert ("failover_s = 0" in warning.example) == is_advised
+
+
+def test_follower_that_refuses_while_the_others_lead_in_turn_is_no_outage(tmp_path):
+    run = Run(tmp_path)
+    run.fault("slow_sync", 2, 17, "n1")
+    for second in range(20):
+        leader = "n3" if second < 2 else NODES[second // 3 % 2]
+        for node in NODES:
+            write(run, second + 0.1, node, None if node == leader else "moved")
+    assert warnings(run) == []
+
+
+def test_outage_is_not_put_down_to_a_short_fault(tmp_path):
+    run = Run(tmp_path)
+    run.fault("slow_sync", 4, 6, "n1")
+    load(run, ["n3"])
+    [warning] = caveats_of(run.results()).warnings
+    assert "partly during" in warning.example

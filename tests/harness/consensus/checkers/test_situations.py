@@ -4,9 +4,12 @@ import json
 import re
 
 import pytest
+from msgspec.structs import replace
 
+from harness.consensus.checkers.registry import not_tried
 from harness.consensus.checkers.situations import count_ballot_situations, counts
 from harness.record import situations
+from harness.record.rows import SUBMISSIONS, Operation, RowWriter
 from harness.record.scope import Scope
 from harness.record.scrubbing import WIRE
 from harness.record.situations import never_happened, situation_lines
@@ -170,3 +173,42 @@ def test_earlier_results_list_their_own_counts():
 def test_other_systems_have_no_situations():
     assert not never_happened({}, is_search=True, not_tried=("kill",))
     assert not situation_lines({})
+
+
+def test_search_without_faults_gets_no_advice_on_situations():
+    found = dict.fromkeys([situations.DURING_ABSENCE, situations.COMPETING, situations.SKIPS], 0)
+    calm = Scope("", is_without_faults=True)
+    assert "longer" not in never_happened(found, is_search=True, not_tried=("kill",), scope=calm)
+    assert "No kill" in never_happened(found, is_search=True, not_tried=("kill",), scope=calm.merged(Scope("")))
+
+
+@pytest.mark.parametrize(("takers", "advice"), [(["n1"], "give values to several"), (NODES, "search for longer")])
+def test_more_proposers_are_advised_only_if_there_is_one(takers, advice):
+    found = {situations.DURING_ABSENCE: 5, situations.COMPETING: 0} | {situations.WITHOUT + node: 1 for node in takers}
+    assert f"at the same time: {advice}" in never_happened(found, is_search=True)
+
+
+def test_checks_of_the_clients_are_not_denied():
+    text = never_happened({situations.DURING_ABSENCE: 5}, is_search=True, scope=Scope("", has_clients=True))
+    assert "Only the learners" not in text
+    assert "`accepted`" in text
+
+
+@pytest.mark.parametrize(("error", "is_counted"), [("", True), ("Refused: not the leader", False)])
+def test_values_cannot_compete_if_followers_refuse_them(record, error, is_counted):
+    record.declared |= {"has_load": True, "submitted": "", "takers": NODES}
+    row = Operation("invoke", ns(1), 0, 1, "submit", "", "1000001", node=0)
+    rows = [row, replace(row, type="fail", error=error)] if error else [row]
+    case = record.case()
+    writer = RowWriter(record.directory / SUBMISSIONS)
+    writer.write(rows)
+    writer.close()
+    assert (situations.COMPETING in counts(case)["reached"]) == is_counted
+
+
+@pytest.mark.parametrize(("transport", "untried"), [("TCP", ["delay"]), ("UDP", ["delay", "drop", "duplicate"])])
+def test_faults_that_cannot_affect_streams_are_not_listed_as_untried(record, transport, untried):
+    record.declared["kinds"] = ("delay", "drop", "duplicate")
+    case = record.case()
+    case.notes("network")[-1].evidence["transports"] = [transport]
+    assert list(not_tried(case, record.declared["kinds"], ())) == untried
