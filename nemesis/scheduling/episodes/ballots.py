@@ -49,6 +49,7 @@ class Ballots:
         self.latest: dict[Party, PrintedStep] = {}
         """Each acceptor's latest promise or vote."""
         self.learners: dict[Party, None] = {}
+        self._acceptor_count = 0
 
     def numbered(self, step: PrintedStep) -> PrintedStep | None:
         """The step with its instance, even if the line has none, and with the first spelling of its ballot.
@@ -85,7 +86,10 @@ class Ballots:
                 if len(agents) == 1
                 else [printed_steps.NEXT_LEARNER]
             )
+        is_new_acceptor = step.party not in self.latest
         self.latest[step.party] = step
+        if is_new_acceptor:
+            self._acceptor_count = len(self.acceptors())
         self._askers[step.ballot][step.party] = step.senders[0] if step.senders else None
         promise_quorum, vote_quorum = self.quorums()
         if step.kind == PROMISED:
@@ -124,7 +128,7 @@ class Ballots:
         return [Party(number) for number, node in enumerate(model.nodes) if model.role_of(node) in roles]
 
     def acceptor_count(self) -> int:
-        return self._declared.acceptors or len(self.acceptors())
+        return self._declared.acceptors or self._acceptor_count
 
     def quorums(self) -> tuple[int, int]:
         """The sizes of phases 1 and 2."""

@@ -48,6 +48,11 @@ def is_broadcast(ip: str, own_address: str) -> bool:
     return ip in ("255.255.255.255", f"{network}.255", LOOPBACK_BROADCAST)
 
 
+@lru_cache(1024)
+def is_group(ip: str, own_address: str) -> bool:
+    return is_multicast(ip) or is_broadcast(ip, own_address)
+
+
 def named_interface(value: bytes, own_address: str) -> int | None:
     """The interface in a struct in_addr, ip_mreq or ip_mreqn. None leaves the choice to the kernel. Raises OSError."""
     if len(value) < _IP_MREQ_BYTES:
