@@ -7,6 +7,7 @@ import pytest
 
 from harness.backends.virtual.tracer.printed_steps import StepFinder
 from harness.consensus.running.client_moments import ClientMoments
+from nemesis.triggers import printed_steps
 from nemesis.triggers.printed_steps import ACCEPTED, LEARNED, PROMISED, STEP, Party
 from tests.nemesis.scheduling.test_episodes import Player, cut
 from tests.nemesis.strategies.consensus.test_search import THREE_REPLICAS
@@ -16,7 +17,7 @@ PATTERNS = {
     ACCEPTED: r"accepted (?P<instance>\d+) (?P<ballot>\d+)",
     LEARNED: r"learned (?P<instance>\d+)",
 }
-EVENTS = ("promise", "promise-quorum", "vote", "quorum", "rival-vote", "learned", "learned-again", "decided")
+EVENTS = [event for event in printed_steps.EVENTS if event not in printed_steps.OF_MESSAGES]
 
 
 class TracedPlayer(Player):
