@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from harness.record.scope import Scope
 from harness.text.lists import joined
-from nemesis.strategies.explored import LAGS, skips_after
+from nemesis.strategies.explored import HINDERED, LAGS, skips_after
 
 ADOPTED = "instances where a rival proposer had to adopt a value"
 DIFFERENT_REPORTS = "instances where the promises reported different values"
@@ -63,7 +63,7 @@ _OF_SNAPSHOTS = {
     SKIPS: "a learner skipped instances, as after a snapshot",
     DISTURBED_SKIPS: "a fault came while such a learner caught up",
 }
-_NAMES = frozenset({*_OF_VOTES, *_OF_LEARNERS, *_OF_SNAPSHOTS, *map(skips_after, LAGS), REPLACED_FILES})
+_NAMES = frozenset({*_OF_VOTES, *_OF_LEARNERS, *_OF_SNAPSHOTS, *map(skips_after, LAGS), REPLACED_FILES, HINDERED})
 
 Counts = Mapping[str, int]
 

@@ -30,6 +30,8 @@ MAX_STATES = 50_000
 MAX_CHAINS = 10_000
 LAGS = (32, 128, 512)
 """The lengths of the lags that a search tries, in instances."""
+HINDERED = "runs in which few values were learned"
+"""The name of a count in ``Progress.situations``, which is present only if it is above 0."""
 
 
 def skips_after(lag: int) -> str:

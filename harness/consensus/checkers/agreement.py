@@ -17,6 +17,7 @@ from harness.checkers.case import MAX_VIOLATIONS, Case, conclude
 from harness.checkers.printed_steps import cut_line_excuse
 from harness.checkers.recording import Recording, shortened
 from harness.consensus.checkers.printed_record import MAX_SHOWN_CHARACTERS, ConsensusRecord, Step, quoted, record_of
+from harness.consensus.checkers.served_share import why_no_evidence
 from harness.consensus.checkers.tested_scope import scope_of
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.text.lists import joined
@@ -47,6 +48,8 @@ def check(case: Case) -> CheckResult:
         why = _why_not_compared(record)
         if case.plan.strategy:  # a generated plan comes after a trial of the patterns
             why = _STOPPED_BY_FAULTS
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, why, (), stats, ABOUT)
+    if not violations and (why := why_no_evidence(case)):
         return CheckResult(NAME, Verdict.INCONCLUSIVE, why, (), stats, ABOUT)
     excused = (cut_line_excuse(step.line) for step in record.uncertain_steps)
     coverage = Coverage(compared, len(values.first), "instances", why="only one learner learned the others")

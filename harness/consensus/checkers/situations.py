@@ -17,6 +17,7 @@ from harness.consensus.checkers.printed_record import ConsensusRecord, Step, rec
 from harness.consensus.checkers.reached_states import reached_states
 from harness.consensus.checkers.recorded_messages import arrivals_in
 from harness.consensus.checkers.replaced_files import count_replaced_files
+from harness.consensus.checkers.served_share import is_hindered
 from harness.consensus.checkers.skips import count_skips
 from harness.consensus.checkers.step_order.best_evidence import timelines_of, uncertainty_in
 from harness.consensus.checkers.suspicious_steps import descents_in
@@ -28,6 +29,7 @@ from harness.record.periods import Period
 from harness.record.rows import NO_NODE
 from nemesis.faults import Trait, has_trait
 from nemesis.plan import MILLISECOND
+from nemesis.strategies.explored import HINDERED
 from nemesis.targets import majority_size
 
 IN_FLIGHT_NS = 50 * MILLISECOND
@@ -45,6 +47,8 @@ def counts(case: Case) -> dict[str, dict[str, int]]:
     reached = _of_learners(record, faults, election) | count_skips(record, faults)
     if case.plan.pace and (replaced := count_replaced_files(case)):
         reached[situations.REPLACED_FILES] = replaced
+    if is_hindered(case):
+        reached[HINDERED] = 1
     if not record.declared.accepted:
         return {"reached": reached}
     reached |= _of_votes(record, election) | _suspicious_steps(case)

@@ -24,6 +24,10 @@ PATIENT_NS = 120 * SECOND
 """A program that has not reacted for so long is not merely slow."""
 POLLS_PER_RUN = 40
 LEAST_POLL_NS = 50 * MILLISECOND
+_REMOVALS = {
+    "pause": "paused; no takeover was seen if it is cut off",
+    "kill": "killed; no takeover was seen if it is cut off or paused",
+}
 
 
 class TimeScale:
@@ -100,7 +104,7 @@ def pace_in_words(pace: Pace) -> str:
         parts.append(f"{planned_span(pace.retry_ns)} {loss}")
     if pace.takeover_ns:
         up_to = "up to" if pace.latency_ns else "a decision takes up to"
-        how = {"pause": "paused", "kill": "killed"}.get(pace.removal, "cut off")
+        how = _REMOVALS.get(pace.removal, "cut off")
         return ", ".join([*parts, f"{up_to} {planned_span(pace.takeover_ns)} if an agent is {how}"])
     missing = f"no takeover within {planned_span(pace.waited_ns)}" if pace.waited_ns else "no takeover was measured"
     return f"{', '.join(parts)}; {missing}"

@@ -12,7 +12,7 @@ from nemesis.strategies.consensus.program import Printed, Program
 from nemesis.strategies.consensus.run import Run
 from nemesis.strategies.consensus.search import search_faults
 from nemesis.strategies.consensus.time_scale import TimeScale
-from nemesis.strategies.explored import Progress
+from nemesis.strategies.explored import HINDERED, Progress
 from nemesis.tolerance.fault_model import USUAL_KINDS, FaultModel, allowed_kinds
 
 REPLICAS = ("n1", "n2", "n3")
@@ -105,3 +105,12 @@ def test_a_trial_that_cost_has_cut_short_never_shortens_the_recovery(latency_ms)
         return TimeScale(Pace(latency_ns=latency_ms * MILLISECOND, **measured)).recovery_ns
 
     assert recovery_ns(waited_ns=5 * SECOND) >= max(recovery_ns(), 120 * SECOND)
+
+
+def test_links_get_faster_after_each_run_that_they_have_hindered():
+    def delay_ns(hindered_runs):
+        progress = Progress(runs=3, situations={HINDERED: hindered_runs})
+        faults = faults_of(THREE_REPLICAS, TimeScale(Pace(reaction_ns=8 * MILLISECOND)), seed=0, progress=progress)
+        return next(fault.params["delay_ns"] for fault in faults if fault.kind == "delay" and not fault.episode)
+
+    assert [delay_ns(runs) / MILLISECOND for runs in (0, 1, 2, 100)] == [8, 4, 2, 0.5]

@@ -1,0 +1,35 @@
+"""Finds a run of a search whose faults have hardly let the program decide anything. Such a run tests little."""
+
+from harness.checkers.case import Case
+from harness.consensus.checkers.printed_record import record_of
+
+HINDERED_SHARE = 0.2
+"""Below this, the later runs get faster links."""
+STOPPED_SHARE = 0.05
+"""Below this, the run cannot pass."""
+
+
+def _served_and_taken(case: Case) -> tuple[int, int]:
+    """Of the values under the faults. A refused one does not count, and neither does one for a single decree."""
+    record = record_of(case)
+    declared = record.declared
+    if case.plan.pace is None or not declared.has_load or declared.has_clients or declared.single_decree:
+        return 0, 0
+    healed_ns = (case.healed_ns or case.ended_ns) - case.started_ns
+    taken = [request for request in record.requests if request.time_ns < healed_ns and not request.is_refused]
+    return sum(request.learned_ns is not None and request.learned_ns < healed_ns for request in taken), len(taken)
+
+
+def is_hindered(case: Case) -> bool:
+    served, taken = _served_and_taken(case)
+    return served + 1 < HINDERED_SHARE * taken
+
+
+def why_no_evidence(case: Case) -> str:
+    served, taken = _served_and_taken(case)
+    if served + 1 >= STOPPED_SHARE * taken:
+        return ""
+    return (
+        f"only {served:,} of {taken:,} values were learned under the faults; later runs get faster links, "
+        "and if that does not help, lower max_rate"
+    )
