@@ -13,6 +13,7 @@ from unittest import mock
 import click
 
 import harness
+from benchmarks.schedules.ablation import losses
 from benchmarks.schedules.campaign import first_violation, runs_of
 from benchmarks.schedules.subjects import SUBJECTS
 from nemesis.faults import Fault
@@ -55,6 +56,19 @@ def mistakes(seeds: tuple[int, ...], steering: bool, only: tuple[str, ...]) -> N
     click.echo(f"{found} of {len(costs_s)} found; {mean(costs_s):.1f} s on average, with {BUDGET_S} s for a miss")
 
 
+@main.command()
+@seeds_option
+def variations(seeds: tuple[int, ...]) -> None:
+    """Show what the search loses without each variation of a chain."""
+    for loss in losses(seeds, BUDGET_S):
+        pairs = zip(loss.finds, loss.costs_s, strict=True)
+        missed = [f"{find.subject.name}:{find.mistake}" for find, cost_s in pairs if cost_s is None]
+        with_s = sum(find.cost_s for find in loss.finds)
+        without_s = sum(cost_s or BUDGET_S for cost_s in loss.costs_s)
+        line = f"{loss.variation:32}{len(loss.finds):3} finds in {with_s:4.0f} s; without it {without_s:4.0f} s"
+        click.echo(f"{line}, missing {', '.join(missed)}" if missed else line)
+
+
 def bare_states(states: Iterable[str]) -> set[tuple[str, ...]]:
     """The promises and votes alone, without restarts and decisions."""
     return {tuple(sorted(state.replace("*", "").replace("!", "").split("|"))) for state in states}
@@ -69,9 +83,9 @@ def states(seeds: tuple[int, ...], steering: bool) -> None:
     reached: set[str] = set()
 
     def observe(
-        explored: Explored, faults: Sequence[Fault], states: Mapping[str, int], counts: Mapping[str, int]
+        explored: Explored, faults: Sequence[Fault], states: Mapping[str, int], counts: Mapping[str, int], calls: int
     ) -> None:
-        add(explored, faults, states, counts)
+        add(explored, faults, states, counts, calls)
         reached.update(states)
         if not steering:
             explored.progress.yields.clear()

@@ -12,17 +12,19 @@ from nemesis.strategies.consensus import search
 from nemesis.strategies.consensus.circumstances import circumstances_of, load_of
 from nemesis.strategies.consensus.run import Run
 from nemesis.strategies.consensus.states import Step, states_in
-from nemesis.strategies.explored import Explored, Progress
+from nemesis.strategies.explored import INTERLUDES, Explored, Progress, without_ending
 
-CALLS_PER_RUN = 12_000
+CALLS_PER_RUN = 8_000
 """The start and the checks of a real run cost about as much as this many system calls."""
-CALLS_PER_SECOND = 10_000
+CALLS_PER_SECOND = 7_000
 
 
 class Played(NamedTuple):
     plan: Plan
     violation: str
     states: Iterable[str]
+    scenario: str
+    """That of the last episode that has begun."""
     cost_s: float
     """An estimate of the processor time that the product would have needed so far."""
 
@@ -36,9 +38,11 @@ def runs_of(subject: Subject, mistake: str, first_seed: int, *, is_steered: bool
         plan = _plan(subject, seed, explored.progress)
         cluster = subject.run(plan, mistake)
         states = _states(cluster)
-        explored.add([fault for fault in plan.faults if fault.episode in cluster.begun_ns], states, {})
+        begun = [fault for fault in plan.faults if fault.episode in cluster.begun_ns]
+        explored.add(begun, states, {})
+        scenario = next((fault.scenario for fault in reversed(begun) if fault.scenario not in INTERLUDES), "")
         calls += CALLS_PER_RUN + cluster.calls
-        yield Played(plan, cluster.safety.violation, states, calls / CALLS_PER_SECOND)
+        yield Played(plan, cluster.safety.violation, states, without_ending(scenario), calls / CALLS_PER_SECOND)
 
 
 def first_violation(runs: Iterable[Played], budget_s: float) -> Played | None:

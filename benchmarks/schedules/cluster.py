@@ -28,9 +28,9 @@ RECONNECT_NS = 100 * MILLISECOND
 LOAD_BEGINS_NS = 500 * MILLISECOND
 SETTLE_NS = 1500 * MILLISECOND
 # Rough numbers of system calls, by which a run's cost is estimated.
-CALLS_PER_MESSAGE = 6
+CALLS_PER_MESSAGE = 3
 CALLS_PER_TIMER = 2
-CALLS_PER_START = 1000
+CALLS_PER_START = 600
 
 
 class Agent(Protocol):

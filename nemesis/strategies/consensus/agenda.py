@@ -54,9 +54,20 @@ def _varied(variation: Variation, printed: Printed) -> list[Entry]:
     return list(entries.values())
 
 
+def family_of(program: Program, name: str) -> str:
+    """The first family with a chain of this name."""
+    families = _families(program)
+    return next((family for family in families if any(entry.name == name for entry in families[family])), PAIRS)
+
+
+def _families(program: Program) -> dict[str, list[Entry]]:
+    varied = {variation.name: _varied(variation, program.printed) for variation in variations_for(program)}
+    return {PLAIN: _plain(program.printed)} | {name: entries for name, entries in varied.items() if entries}
+
+
 def _steering(families: Mapping[str, list[Entry]], yields: Mapping[str, Yield]) -> dict[str, float]:
     """A family -> how many new states its latest episodes have reached, relative to the average episode."""
-    family_of = {entry.name: family for family, entries in families.items() for entry in entries}
+    families_by_chain = {entry.name: family for family, entries in families.items() for entry in entries}
     episodes = dict.fromkeys([*families, PAIRS], float(PRIOR_EPISODES))
     average = sum(one.new_states for one in yields.values()) / max(1, sum(one.episodes for one in yields.values()))
     if not average:
@@ -65,7 +76,7 @@ def _steering(families: Mapping[str, list[Entry]], yields: Mapping[str, Yield]) 
     for name, one in yields.items():
         if name == DENSE_FAULTS:
             continue
-        family = family_of.get(name, PAIRS)
+        family = families_by_chain.get(name, PAIRS)
         episodes[family] += one.episodes
         new_states[family] += one.new_states
     ratios = {family: new_states[family] / episodes[family] / average for family in episodes}
@@ -79,7 +90,7 @@ class Agenda:
         self._played = Counter(progress.played)
         self._draw = draw
         self._variations = [one for one in variations_for(program) if _varied(one, printed)]
-        self._families = {PLAIN: _plain(printed)} | {one.name: _varied(one, printed) for one in self._variations}
+        self._families = _families(program)
         self._repeat_costs = {PLAIN: REPEAT_COST} | {
             one.name: FRAGILE_REPEAT_COST if one.is_fragile else REPEAT_COST for one in self._variations
         }
