@@ -304,13 +304,21 @@ class Liveness:
             missed = [step for step in missed if step.time_ns > newest_ns]
         if crashes_ns:
             missed = [step for step in missed if step.time_ns > crashes_ns[-1]]
-        if len(missed) <= len(crashes_ns):
+        if not missed or self._may_be_lost_lines(missed, crashes_ns):
             return None
         violation = missing_decisions.lagging_learner(self._run, learner, missed, BEHIND_RULE)
         if self._has_skipped(learner, missed):
             violation = replace(violation, sentence=violation.sentence + SKIPPED)
         violation = replace(violation, details={"instance": missed[0].instance})
         return Debt(violation, self._last_payment_ns(learner, self._healed_ns))
+
+    def _may_be_lost_lines(self, missed: list[Step], crashes_ns: list[int]) -> bool:
+        """No crash can have cost the line of a value that was submitted after it."""
+        if len(missed) > len(crashes_ns):
+            return False
+        requests = self.record.requests if self.record.declared.has_load else ()
+        later = {request.value for request in requests if request.time_ns > crashes_ns[-1]}
+        return all(later.isdisjoint(self.record.items_of(step.value)) for step in missed)
 
     def _judged_decisions(self, learner: str) -> list[Step]:
         """The rest of the run may rescue a stuck learner."""

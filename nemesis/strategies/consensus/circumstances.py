@@ -37,6 +37,8 @@ DENSE_SHARES = (0.25, 0.6, 0.25, 0.25, 0.6, 0.25, 0.25, 0.6, 0.25, 0.6, 0.25)
 THEME_PERIOD = 13
 IDLE_ABSENCE_NS = 130 * SECOND
 _LOADS = (LIGHT, LIGHT, HEAVY, DENSE, LIGHT, HEAVY, LIGHT)
+_UNDER_DENSE_FAULTS = {LIGHT: HEAVY, NOISY: HEAVY, HEAVY: BRISK}
+"""A crash needs writes under way, and a takeover needs a backlog."""
 _CRASHES = (True, True, False)
 _FORMING = (False, False, True, False, False)
 
@@ -133,8 +135,9 @@ def circumstances_of(program: Program, seed: int, *, is_first: bool = False) -> 
     if not program.can_take_agents_away:
         return usual._replace(dense_share=1)
     share = in_turn(DENSE_SHARES) if usual.has_crashes else 0
-    is_idle = share > 0.5 and usual.load in (LIGHT, NOISY)  # a crash needs a write under way
-    return usual._replace(dense_share=share, load=HEAVY if is_idle else usual.load)
+    if share > 0.5 and can_be_dense(program):
+        usual = usual._replace(load=_UNDER_DENSE_FAULTS.get(usual.load, usual.load))
+    return usual._replace(dense_share=share)
 
 
 def _in_one_program(usual: Circumstances, program: Program, seed: int) -> Circumstances:
@@ -220,8 +223,9 @@ def load_of(circumstances: Circumstances, scale: TimeScale, seed: int, runs: int
         return Load(rate, 0, scale.duration_ns + IDLE_ABSENCE_NS)
     if circumstances.theme == Theme.LONG_OUTAGE:
         return Load(rate, 0, duration_ns)
-    if circumstances.theme == Theme.LAGS:  # no faster than a program that decides one value at a time
+    if circumstances.load == BRISK:  # no faster than a program that decides one value at a time
         rate = min(rate, round(SECOND / (scale.pace.latency_ns + scale.flight_ns), 4))
+    if circumstances.theme == Theme.LAGS:
         return Load(rate, 0, scale.duration_ns + int(2 * max(LAGS) / rate * SECOND))
     if not circumstances.is_dense:
         is_long = runs > 0 and circumstances.turn_within is None

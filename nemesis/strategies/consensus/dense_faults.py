@@ -14,7 +14,7 @@ from nemesis.faults.fault import LONGEST_NS
 from nemesis.faults.partition import HELD, LOST
 from nemesis.plan import MILLISECOND
 from nemesis.strategies.consensus.program import Program, can_restart
-from nemesis.strategies.consensus.stage_faults import Stage, StageFaults, on_links, one_way
+from nemesis.strategies.consensus.stage_faults import Stage, StageFaults, on_links, one_way, with_holes
 from nemesis.strategies.consensus.stop_events import RENAMED, SENT, crash_at_write, nth
 from nemesis.strategies.explored import DENSE_FAULTS
 from nemesis.triggers.printed_steps import STEP
@@ -26,13 +26,15 @@ LATE_SHARES = (0, 0.05, 0.3)
 LATE_UNITS = 7
 JITTER_UNITS = (0.05, 0.1, 0.4)
 CRASH_SHARES = (0.5, 0.7, 0.9)
-"""Of the strikes. The others cut a node off."""
+"""Of the strikes. The others cut links, or hold a node up."""
 GAP_UNITS = 1.2
 """The longest time between two strikes, not counting the wait for the trigger."""
 TRIGGER_UNITS = 1.5
 """A strike is skipped if its trigger takes longer, as it does in a program that has no such step."""
 DOWN_UNITS = (0, 0, 0.5, 2)
 CUT_UNITS = (1.5, 5)
+MANNERS = ("isolate", "isolate", "isolate", "mute", "deaf", "holes", "holes", "pause", "pause", "stutter")
+STUTTER_UNITS = 0.5
 SENDS = 6
 ALL_SHARE = 0.15
 """So many crashes hit all nodes of a role, since a quorum hides what a single one forgets."""
@@ -88,9 +90,17 @@ class _DenseEpisode:
     def _cut(self) -> Stage:
         length_ns = self._ns(min(CUT_UNITS) + self._draw() * (max(CUT_UNITS) - min(CUT_UNITS)))
         target = choice(self._draw, ("author", "author,others", "others"))
-        stage = self._faults.cut(self._send(), target, "", choice(self._draw, (LOST, HELD)), length_ns)
-        direction = choice(self._draw, ("", "", "mute", "deaf"))
-        return [replace(fault, until=None) for fault in (one_way(stage, direction) if direction else stage)]
+        manner = choice(self._draw, MANNERS)
+        if manner in ("pause", "stutter") and manner in self._model.kinds:
+            params: dict[str, Parameter] = (
+                {"period_ns": min(LONGEST_NS, self._ns(STUTTER_UNITS))} if manner == "stutter" else {}
+            )
+            return [Fault(manner, STEP + target, trigger=self._send(), duration_ns=length_ns, params=params)]
+        cut = self._faults.cut(self._send(), target, "", choice(self._draw, (LOST, HELD)), length_ns)
+        stage = [replace(fault, until=None) for fault in cut]
+        if manner == "holes":
+            return with_holes(stage)
+        return one_way(stage, manner) if manner in ("mute", "deaf") else stage
 
     def _crash(self) -> Iterator[Stage]:
         """The second crash, if any, comes at one of the next file operations, which are mostly those of the recovery."""

@@ -107,6 +107,11 @@ def one_way(stage: Stage, direction: str) -> Stage:
     return _with_params(stage, shape="one_way", direction=direction)
 
 
+def with_holes(stage: Stage) -> Stage:
+    """Random links are cut, so two nodes may differ on whom they can reach."""
+    return [replace(one, target="all") if one.kind == PARTITION else one for one in _with_params(stage, shape="holes")]
+
+
 def only_old_connections(stage: Stage) -> Stage:
     """Those that already hold messages. Others work, and so do new ones."""
     return _with_params(stage, window_ns=1)

@@ -11,6 +11,7 @@ from nemesis.faults import Fault
 from nemesis.plan import SECOND, Cluster, Plan, PlanError, SystemUsed, validate
 from nemesis.scheduling.chained_scheduler import ChainedScheduler
 from nemesis.scheduling.episodes.ballots import Ballots, Declared
+from nemesis.tolerance.fault_model import USUAL_KINDS
 from nemesis.triggers import printed_steps
 from nemesis.triggers.printed_steps import STEP, Party, PrintedStep
 from tests.nemesis.strategies.consensus.test_search import THREE_REPLICAS, faults_of, generated_model, generated_scale
@@ -58,7 +59,7 @@ class Backend:
         return {}
 
     power_cut = kill
-    follow_steps = pause = resume = add_links = remove_links = ignore
+    follow_steps = slow = unslow = pause = resume = add_links = remove_links = ignore
 
 
 class Player:
@@ -358,7 +359,7 @@ def test_generated_episodes_keep_to_generated_models():
             absences = (names for fault, names in player.begun if fault.until and printed_steps.is_step(fault.target))
             assert all(len(set(names).intersection(nodes)) <= model.may_be_absent(role) for names in absences)
         begun.update(fault.kind for fault, _ in player.begun)
-    assert begun.keys() == {"partition", "pause", "kill", "power", "delay", "drop", "duplicate", "reorder"}
+    assert begun.keys() >= USUAL_KINDS - {"stutter"}
 
 
 @pytest.mark.parametrize(

@@ -490,3 +490,13 @@ def test_stall_after_a_fault_at_the_start_names_the_declaration(stuck, while_for
         stuck.fault("pause", node, 0, 1)
     stuck.faults[0] = replace(stuck.faults[0], while_forming=while_forming)
     assert ("needs_peers_to_start" in PROGRESS(stuck.case()).violations[0].sentence) == while_forming
+
+
+@pytest.mark.parametrize(("submitted_s", "is_behind"), [(3, False), (5, True)])
+def test_crash_excuses_no_value_that_was_submitted_after_it(run, submitted_s, is_behind):
+    run.declared["has_load"] = True
+    submit(run, [(0.5, "a", "ok", ""), (submitted_s, "b", "ok", "")])
+    run.decide(1, 0, "a")
+    run.fault("kill", "n3", 4, 4)
+    run.decide(6, 1, "b", NODES[:2])
+    assert bool(liveness.Liveness(run.case()).old_debts()) == is_behind
