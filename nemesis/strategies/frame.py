@@ -110,7 +110,8 @@ def framed(seed: int, strategy: str, frame: Frame) -> Plan:
         return stream(f"{seed}/frame/{name}")
 
     random_deployment: Deployment = choice(stream_for("deployment"), _DEPLOYMENTS)
-    cluster = cluster_of(frame.deployment or random_deployment, frame.nodes or choice(stream_for("nodes"), (3, 3, 5)))
+    nodes = frame.nodes or choice(stream_for("nodes"), (3, 3, 5))
+    cluster = cluster_of(frame.deployment or random_deployment, nodes, base.cluster)
     if frame.nodes is None and cluster.deployment != "collapsed":
         draw = stream_for("others")
         counts = (1, 2, 2, 2, 3)
@@ -144,7 +145,10 @@ def is_adaptive(seed: int, frame: Frame) -> bool:
     return frame.real_time or stream(f"{seed}/adaptive")() < _ADAPTIVE_SHARE
 
 
-def cluster_of(deployment: Deployment, nodes: int) -> Cluster:
+def cluster_of(deployment: Deployment, nodes: int, base: Cluster | None = None) -> Cluster:
+    """A user's system keeps the roles and the network that it has in ``base``."""
+    if base is not None and deployment == base.deployment == "system":
+        return replace(base, nodes=nodes)
     if deployment != "classic":
         return Cluster(deployment=deployment, nodes=nodes)
     return Cluster(deployment="classic", proposers=2, acceptors=nodes, learners=2)

@@ -106,7 +106,9 @@ def real_time_plan(seed: int, strategy: str, frame: Frame, duration_ns: int, set
         base,
         seed=seed,
         strategy=strategy,
-        cluster=cluster_of(frame.deployment or base.cluster.deployment, frame.nodes or base.cluster.nodes),
+        cluster=cluster_of(
+            frame.deployment or base.cluster.deployment, frame.nodes or base.cluster.nodes, base.cluster
+        ),
         duration_ns=frame.duration_ns or duration_ns,
         settle_ns=frame.settle_ns or max(base.settle_ns, settle_ns),
         timing=replace(TIMING, adaptive=is_adaptive(seed, frame)) if base.timing == Timing() else base.timing,

@@ -8,6 +8,7 @@ import pytest
 import harness
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.record.aimed_reads import IN_WORDS, Moment
+from harness.runs.system_plan import PlanOptions, plan_for
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")]
 
@@ -123,6 +124,14 @@ def test_log_without_the_values_leaves_only_those_checks_out():
 
 def test_acknowledged_writes_can_be_waived():
     assert run_store("drops a write", connect("Writer"), "waived = ('acknowledged',)").verdict == "PASS"
+
+
+def test_strategies_keep_the_roles_and_the_shared_localhost():
+    lines = [connect("Client"), "restarts = True", "roles = {'voter': 2}"]
+    text = STORE.format(base="Consensus", mistake="none", lines="\n    ".join(lines))
+    Path("store.py").write_text(text.replace("    nodes = 2\n", ""))
+    plans = [plan_for(PlanOptions("store.py", seed=1, strategy=name)) for name in ("storm", "torture")]
+    assert {(plan.cluster.roles, plan.cluster.shared_localhost) for plan in plans} == {((("voter", 2),), True)}
 
 
 RAFT = r"""
