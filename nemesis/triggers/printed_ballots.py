@@ -7,6 +7,7 @@ The scheduler uses the likeliest order. The checks also try every other plausibl
 import re
 from collections.abc import Callable, Collection
 from decimal import Decimal
+from functools import lru_cache
 from itertools import zip_longest
 from typing import NamedTuple
 
@@ -24,6 +25,7 @@ _WORD = re.compile(r"[^\W_]+")
 _DIGITS = re.compile(r"\d+")
 
 
+@lru_cache(maxsize=1024)
 def parts_of(text: str) -> Ballot:
     """Equal for all spellings of one ballot."""
     return _read(text, _WHOLE_NUMBERS)
