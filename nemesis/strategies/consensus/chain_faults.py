@@ -25,9 +25,7 @@ from nemesis.strategies.consensus.stage_faults import (
 )
 from nemesis.strategies.consensus.stop_events import (
     DECIDED,
-    LEARNED,
     RIVAL_PROMISES,
-    VOTE,
     crash_at_write,
     final_event,
     nth,
@@ -43,18 +41,13 @@ KILL_SHARE = 0.5
 LAG = (2, 5)
 LONG_LAG = (20, 30)
 """In instances: enough to pass a snapshot of a program that has made one in the trial."""
-LONG_REIGN = (10, 18)
 LONG_LAG_SHARE = 0.3
 PATIENCES_PER_SNAPSHOT = 4
 SLOW_LINK_UNITS = 0.5
 SLOW_RESTART_SHARE = 0.4
 LATE_UNITS = (2, 6)
 
-_COMPANIES = {Company.VOTERS: ",voters,bystanders", Company.BYSTANDERS: ",bystanders", Company.NOBODY: ""}
-_RESTARTED = {Restart.VOTERS: "voters", Restart.ALL: "proposer,voters,bystanders"}
-_DIRECTIONS = {Way.MUTE: "mute", Way.DEAF: "deaf"}
 _CRASH = "crash"
-_IN_PHASE_1 = (Point.PROMISE, Point.PROMISES)
 
 
 def episode_faults(
@@ -84,8 +77,6 @@ class _Episode:
         self._has_long_lag = chain.has_lag and program.scale.pace.renames and draw() < LONG_LAG_SHARE
         if chain.has_lag:
             skipped_instances += between(draw, *(LONG_LAG if self._has_long_lag else LAG))
-        if chain.has_long_reign:
-            skipped_instances += between(draw, *LONG_REIGN)
         self._triggers = stop_triggers(program, chain, skipped_instances, draw)
         self._ends = [*self._triggers[1:], final_event(program, chain, draw)]
         self._snapshot_ns = PATIENCES_PER_SNAPSHOT * program.scale.patience_ns
@@ -116,14 +107,10 @@ class _Episode:
             yield one_way(faults.cut(RIVAL_PROMISES, "voter", self._triggers[position], LOST), "deaf")
         if stop.victim != Victim.NOT_STORED:
             return
-        kind, write = crash_at_write(self._program, prefers_kill=position > 0)
-        if stop.point == Point.LEARNED:  # the next vote completes the quorum, and no third one follows
-            yield one_way(faults.cut(VOTE, "bystander", DECIDED, LOST), "deaf")
-        elif position:  # the new proposer's requests stay late, until its next incarnation can get the replies
-            late = only_old_connections(faults.cut(RIVAL_PROMISES, "returning", FAULT + _CRASH, HELD))
-            yield lingering(late, self._time_to_restart_ns() + self._scale.unit_ns // 2)
-        else:  # this stage only lets the writes of an election pass
-            yield faults.slow_links(nth(2, DECIDED), write, self._scale.reaction_ns, self._scale.patience_ns)
+        # The new proposer's requests stay late, until its next incarnation can get the replies.
+        late = only_old_connections(faults.cut(RIVAL_PROMISES, "returning", FAULT + _CRASH, HELD))
+        yield lingering(late, self._time_to_restart_ns() + self._scale.unit_ns // 2)
+        kind, write = crash_at_write(self._program, prefers_kill=True)
         yield [Fault(kind, STEP + "author", trigger=write, duration_ns=self._scale.flight_ns, name=_CRASH)]
 
     def _leading_to(self, following: Stop, stage: Stage, trigger: str, until: str) -> Stage:
@@ -153,8 +140,6 @@ class _Episode:
         until = self._ends[position]
         if stop.way == Way.FOR_GOOD:
             return self._lasting_crash(trigger)
-        if stop.way == Way.STAYS:
-            return self._lost_requests(trigger)
         if stop.point == Point.RENAME and stop.restart == Restart.ALL:  # the others must get to replace theirs
             return []
         if stop.way == Way.RESTARTS:
@@ -162,7 +147,7 @@ class _Episode:
             after_ns = self._scale.reaction_ns if is_chosen else 0
             stage = faults.cut(trigger, "voters,rivals", until, LOST) + faults.lose_in_flight(trigger, "proposer")
             return stage + faults.restart(trigger, "proposer", after_ns, prefers_power=is_chosen)
-        if stop.victim == Victim.NOT_STORED and stop.point == Point.VOTE:  # the only witness leaves
+        if stop.victim == Victim.NOT_STORED:  # the only witness leaves
             return faults.cut(trigger, "author", until, LOST) + faults.lose_in_flight(trigger, "returning")
         if stop.company == Company.HALF:
             nodes = choice(self._draw, self._program.even_roles)
@@ -199,7 +184,7 @@ class _Episode:
         if stop.point in FILE_POINTS and (position or self._chain.has_lag):  # the author stays with those returning
             return "others" if len(self._program.model.roles) == 1 else "proposer,others"
         author = "author," if stop.point == Point.LEARNED else ""
-        return f"{author}proposer{_COMPANIES[stop.company]}"
+        return f"{author}proposer,voters,bystanders"
 
     def _leave(self, position: int, way: Way, target: str, fate: str) -> Stage:
         faults = self._faults
@@ -207,8 +192,8 @@ class _Episode:
         until = self._ends[position]
         awaits_rename = self._chain.points[position + 1 : position + 2] == [Point.RENAME]
         limit_ns = self._snapshot_ns if awaits_rename else self._scale.patience_ns
-        if way in _DIRECTIONS:
-            return one_way(faults.cut(trigger, target, until, HELD, limit_ns), _DIRECTIONS[way])
+        if way == Way.MUTE:
+            return one_way(faults.cut(trigger, target, until, HELD, limit_ns), "mute")
         if way != Way.DOWN:
             return faults.absence(trigger, target, until, fate, limit_ns)
         cut = faults.cut(trigger, target, until, LOST, limit_ns) if self._program.model.in_flight else []
@@ -220,11 +205,6 @@ class _Episode:
             return self._faults.downtime(trigger, target, RIVAL_PROMISES, self._scale.patience_ns)
         deaf = one_way(self._faults.cut(trigger, target, RIVAL_PROMISES, LOST), "deaf")
         return lingering(deaf, self._scale.reaction_ns)  # the last copy of the request may still be on its way
-
-    def _lost_requests(self, trigger: str) -> Stage:
-        """The leader has to send them again. The episode waits for that, since the next one would replace a stuck leader."""
-        waiting = self._faults.slow_links(trigger, LEARNED, self._scale.reaction_ns, UNTIL_THE_END)
-        return self._faults.restart(trigger, "bystanders", 0) + waiting
 
     def _lasting_crash(self, trigger: str) -> Stage:
         stage = [Fault("kill", STEP + "proposer,voter", trigger=trigger, duration_ns=UNTIL_THE_END)]
@@ -238,8 +218,6 @@ class _Episode:
         trigger = self._triggers[position]
         if stop.victim == Victim.LATE_REPLY:
             return self._late_reply(position)
-        if stop.victim == Victim.NO_DECISION:
-            return self._faults.lose_in_flight(trigger, "learners,voters")
         if stop.point == Point.LEARNED:  # the other learners hear of the instance only from a later ballot
             return self._faults.lose_in_flight(trigger, "learners")
         return []
@@ -248,7 +226,7 @@ class _Episode:
         """An acceptor gets this ballot's request and no later one. Its reply arrives at the last stop."""
         model = self._program.model
         has_voted_itself = len(model.roles) == 1 and not model.is_one_program
-        later_ballots_with_votes = sum(point not in _IN_PHASE_1 for point in self._chain.points[position + 1 :])
+        later_ballots_with_votes = sum(point != Point.PROMISES for point in self._chain.points[position + 1 :])
         until = nth(later_ballots_with_votes, self._triggers[-1])
         target = "bystander" if has_voted_itself else "voter"
         absence = self._faults.cut(self._triggers[position], target, until, HELD, 2 * self._scale.patience_ns)
@@ -274,7 +252,7 @@ class _Episode:
             return self._faults.restart(trigger, "author", self._scale.flight_ns)
         # A step that was never answered may be forgotten, so the replies leave first.
         is_chosen = stop.point == Point.QUORUM
-        return self._faults.restart(trigger, _RESTARTED[stop.restart], self._scale.reaction_ns, prefers_power=is_chosen)
+        return self._faults.restart(trigger, "voters", self._scale.reaction_ns, prefers_power=is_chosen)
 
 
 def _has_restart(stop: Stop) -> bool:

@@ -22,7 +22,6 @@ IDLE_STOP_SIZE = 0.7
 class Point(Enum):
     """Where a ballot is stopped."""
 
-    PROMISE = "first promise"
     PROMISES = "quorum of promises"
     VOTE = "first vote"
     QUORUM = "quorum"
@@ -42,19 +41,15 @@ class Way(Enum):
 
     AWAY = ""
     MUTE = "the proposer still hears replies"
-    DEAF = "the proposer still sends"
     DOWN = "the proposer is down"
     RESTARTS = "the proposer restarts and its voters leave"
     FOR_GOOD = "the proposer is killed for good"
-    STAYS = "the proposer stays and the other acceptors restart"
 
 
 class Company(Enum):
     """Who leaves with the proposer."""
 
     VOTERS = ""
-    BYSTANDERS = "other acceptors than its voters leave"
-    NOBODY = "only the proposer leaves"
     HALF = "half of the nodes leave"
 
 
@@ -64,7 +59,6 @@ class Victim(Enum):
     NOBODY = ""
     LATE_REPLY = "an acceptor's replies are late"
     NO_PROMISE = "an acceptor votes without having promised"
-    NO_DECISION = "a learner misses the decision"
     NEXT_WRITE = "a node then crashes in a write"
     NOT_STORED = "a node has crashed just before it stored its vote"
 
@@ -101,15 +95,12 @@ class Chain(NamedTuple):
     has_lag: bool = False
     """Whether an acceptor misses some instances before the first stop, and returns there."""
     ending: Ending = Ending.AT_ONCE
-    has_long_reign: bool = False
-    """Whether many instances are decided in one ballot before the first stop."""
 
     def __str__(self) -> str:
         """It is the ``scenario`` of the episode's faults."""
         lag = "an acceptor lags; " if self.has_lag else ""
-        reign = "after a long reign, " if self.has_long_reign else ""
         ending = f"{BEFORE_ENDING}{self.ending.value}" if self.ending.value else ""
-        return f"{lag}{reign}stop at {', then '.join(map(str, self.stops))}{ending}"
+        return f"{lag}stop at {', then '.join(map(str, self.stops))}{ending}"
 
     @property
     def points(self) -> list[Point]:

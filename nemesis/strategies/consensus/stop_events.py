@@ -6,10 +6,8 @@ from nemesis.strategies.consensus.program import Program
 from nemesis.triggers import ordinal, printed_steps
 from nemesis.triggers.printed_steps import RIVAL, STEP
 
-VOTE = STEP + printed_steps.VOTE
 DECIDED = STEP + printed_steps.DECIDED
 CAUGHT_UP = STEP + printed_steps.CAUGHT_UP
-LEARNED = STEP + printed_steps.FIRST_LEARNER
 REPLY = STEP + printed_steps.REPLY
 RIVAL_PROMISES = STEP + RIVAL + printed_steps.PROMISE_QUORUM
 SENT = "sent"
@@ -18,7 +16,6 @@ WRITES_IN_TAKEOVER = 4
 """Two promises and two votes."""
 
 _BALLOT_EVENTS = {
-    Point.PROMISE: printed_steps.PROMISE,
     Point.PROMISES: printed_steps.PROMISE_QUORUM,
     Point.VOTE: printed_steps.VOTE,
     Point.QUORUM: printed_steps.QUORUM,
@@ -44,7 +41,7 @@ def stop_triggers(program: Program, chain: Chain, skipped_instances: int, draw: 
     """``skipped_instances``: let so many pass before the first stop, if its event comes once in each."""
     first, *later = (_trigger(program, chain, position, draw) for position in range(len(chain.stops)))
     stop = chain.stops[0]
-    comes_once = stop.point in (*_BALLOT_EVENTS, Point.LEARNED) and stop.victim != Victim.NOT_STORED
+    comes_once = stop.point in (*_BALLOT_EVENTS, Point.LEARNED)
     return [nth(skipped_instances + 1, first) if comes_once else first, *later]
 
 
@@ -52,7 +49,7 @@ def _trigger(program: Program, chain: Chain, position: int, draw: Draw) -> str:
     stop = chain.stops[position]
     match stop.point:
         case Point.LEARNED:
-            return LEARNED if program.printed.votes else DECIDED
+            return DECIDED
         case Point.WRITE:
             _, write = crash_at_write(program, prefers_kill=position > 0)
             return nth(between(draw, 1, WRITES_IN_TAKEOVER), write)

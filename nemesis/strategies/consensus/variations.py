@@ -57,11 +57,6 @@ def _lag(chain: Chain, position: int) -> Chain | None:
     return None if position else chain._replace(has_lag=True)
 
 
-def _long_reign(chain: Chain, position: int) -> Chain | None:
-    """The deposed leader then has many entries to compare, and some that nobody else has."""
-    return None if position or chain.points[0] != Point.VOTE else chain._replace(has_long_reign=True)
-
-
 def _late_reply(chain: Chain, position: int) -> Chain | None:
     """The reply arrives at the last stop, where the proposer must be able to hear it."""
     last = len(chain.stops) - 1
@@ -82,14 +77,6 @@ def _no_promise(after: Point) -> Change:
         return varied.with_stop(position - 1, earlier._replace(way=Way.MUTE)) if after == Point.PROMISES else varied
 
     return change
-
-
-def _not_stored(chain: Chain, position: int) -> Chain | None:
-    """The proposer's own vote comes first. Any other vote matters once somebody has learned from it."""
-    point = {Point.VOTE: Point.VOTE, Point.QUORUM: Point.LEARNED}.get(chain.stops[position].point)
-    if point is None or len(chain.stops) > 1:
-        return None
-    return Chain((Stop(point, victim=Victim.NOT_STORED),))
 
 
 def _not_stored_after_takeover(chain: Chain, position: int) -> Chain | None:
@@ -158,26 +145,16 @@ def _prints_promises(program: Program) -> bool:
     return program.printed.promises
 
 
-def _claims_progress(program: Program) -> bool:
-    return program.printed.claims_progress
-
-
 def _has_even_role(program: Program) -> bool:
     return bool(program.even_roles)
 
 
 _LAST = range(1)
-_EARLIER = range(1, MAX_STOPS)
 _AT_QUORUMS = (Point.PROMISES, Point.QUORUM, Point.LEARNED, Point.REPLY)
 _CRASH_IN_NEXT_WRITE = _setting(at=(Point.QUORUM,), stops_after=_LAST, victim=Victim.NEXT_WRITE)
 _RESTARTED_PROPOSER = _setting(stops_after=_LAST, way=Way.RESTARTS)
-_LEADER_STAYS = _setting(at=(Point.VOTE,), stops_after=_LAST, way=Way.STAYS)
 _TO_MISS_PHASE_1 = (_can_miss_messages, _has_company, _prints_promises)
 WITHOUT_CRASHES = (
-    Variation("mute proposer", _setting(way=Way.MUTE), (_has_links,)),
-    Variation("deaf proposer", _setting(way=Way.DEAF), (_has_links, _has_phase_1_in_each_instance), weight=0.5),
-    Variation("bystanders leave", _setting(company=Company.BYSTANDERS), (_has_company,)),
-    Variation("only the proposer leaves", _setting(company=Company.NOBODY), (_has_company,)),
     Variation("halves", _setting(stops_after=_LAST, company=Company.HALF), (_has_instances, _has_even_role)),
     Variation("late reply", _late_reply, (_has_links, _has_company), weight=4, is_fragile=True),
     Variation(
@@ -194,22 +171,14 @@ WITHOUT_CRASHES = (
         weight=2,
         is_fragile=True,
     ),
-    Variation("missed decision", _setting(at=(Point.QUORUM,), victim=Victim.NO_DECISION), (_has_links,)),
-    Variation("first promise", _setting(at=(Point.PROMISES,), point=Point.PROMISE)),
-    Variation("first learner", _setting(at=(Point.QUORUM,), point=Point.LEARNED), weight=1.5),
-    Variation("long reign", _long_reign, (_has_instances, _has_stable_leader), weight=1.5, is_fragile=True),
     Variation("lag", _lag, (_has_instances,), weight=2),
     Variation("replaced file", _at_file(Point.RENAME, Restart.NOBODY), (_renames,), is_fragile=True),
 )
 WITH_CRASHES = (
     Variation("voters restart", _setting(at=_AT_QUORUMS, restart=Restart.VOTERS), weight=8),
-    Variation("all restart", _setting(stops_after=_LAST, restart=Restart.ALL)),
     Variation("proposer restarts", _RESTARTED_PROPOSER, (_restarts_proposers,), weight=2.5, is_fragile=True),
-    Variation("proposer is down", _setting(stops_after=_EARLIER, way=Way.DOWN)),
-    Variation("leader stays", _LEADER_STAYS, (_has_stable_leader, _claims_progress), is_fragile=True),
     Variation("crash at a write", _at_file(Point.WRITE, Restart.VOTERS), (_has_instances,), is_fragile=True),
     Variation("crash in the next write", _CRASH_IN_NEXT_WRITE, weight=2, is_fragile=True),
-    Variation("vote is not stored", _not_stored, (_prints_promises,), weight=1.5),
     Variation("first vote is not stored", _not_stored_after_takeover, (_prints_promises, _has_stable_leader), weight=3),
     Variation("restart at a replaced file", _at_file(Point.RENAME, Restart.VOTERS), (_renames,), is_fragile=True),
     Variation("all restart at a replaced file", _all_restart_after_file, (_renames,), weight=2),

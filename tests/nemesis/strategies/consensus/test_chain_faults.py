@@ -91,7 +91,6 @@ RESTARTED_VOTERS = Stop(Point.PROMISES, restart=Restart.VOTERS)
     ("one", "expected"),
     [
         (chain(MUTE_VOTE), [("mute", ALL, ":vote")]),
-        (chain(Stop(Point.VOTE, Way.DEAF), QUORUM), [("deaf", ALL, ":vote")]),
         (chain(Stop(Point.VOTE, Way.DOWN), QUORUM), [(CRASH, ALL, ":vote"), ("lost", ALL, ":vote")]),
         (
             chain(Stop(Point.VOTE, Way.RESTARTS)),
@@ -102,12 +101,7 @@ RESTARTED_VOTERS = Stop(Point.PROMISES, restart=Restart.VOTERS)
             chain(Stop(Point.VOTE, Way.FOR_GOOD)),
             [("kill", "proposer,voter", ":vote"), ("lost", "proposer", ":vote"), ("lost", "learners", ":vote")],
         ),
-        (chain(Stop(Point.VOTE, Way.STAYS)), [(CRASH, "bystanders", ":vote"), ("delay", "all", ":vote")]),
-        (chain(Stop(Point.VOTE, company=Company.BYSTANDERS)), [(AWAY, "proposer,bystanders", ":vote")]),
-        (chain(Stop(Point.VOTE, company=Company.NOBODY)), [(AWAY, "proposer", ":vote")]),
-        (chain(Stop(Point.PROMISE)), [(AWAY, ALL, ":promise")]),
-        (chain(Stop(Point.LEARNED)), [(AWAY, f"author,{ALL}", ":learned"), ("lost", "learners", ":learned")]),
-        (chain(Stop(Point.QUORUM, victim=Victim.NO_DECISION)), [("lost", "learners,voters", ":quorum")]),
+        (chain(Stop(Point.LEARNED)), [(AWAY, f"author,{ALL}", ":decided"), ("lost", "learners", ":decided")]),
         (chain(Stop(Point.QUORUM, victim=Victim.NEXT_WRITE)), [(CRASH, "author", "before file:")]),
         (LATE_REPLY, [("mute", "bystander", ":vote"), ("deaf", "bystander", ":vote")]),
         (
@@ -119,23 +113,15 @@ RESTARTED_VOTERS = Stop(Point.PROMISES, restart=Restart.VOTERS)
             [("mute", "proposer", ":promise-quorum"), ("deaf", "voter", ":promise-quorum"), (AWAY, ALL, ":quorum")],
         ),
         (
-            chain(UNSTORED_VOTE),
-            [("power", "author", "before file:sync"), (AWAY, "author", ":vote"), ("lost", "returning", ":vote")],
-        ),
-        (
             chain(VOTE, UNSTORED_VOTE),
-            [("held", "returning", "rival-promise-quorum"), ("kill", "author", "before file:write")],
-        ),
-        (
-            chain(Stop(Point.LEARNED, victim=Victim.NOT_STORED)),
             [
-                ("deaf", "bystander", ":vote"),
-                ("power", "author", "before file:sync"),
-                (AWAY, f"author,{ALL}", "learned"),
+                ("held", "returning", "rival-promise-quorum"),
+                ("kill", "author", "before file:write"),
+                (AWAY, "author", ":vote"),
+                ("lost", "returning", ":vote"),
             ],
         ),
         (chain(VOTE, RESTARTED_VOTERS), [(CRASH, "voters", "rival-promise-quorum")]),
-        (chain(Stop(Point.QUORUM, restart=Restart.ALL)), [("power", ALL, ":quorum"), (AWAY, ALL, ":quorum")]),
         (chain(CRASH_AT_WRITE, has_lag=True), [("power", "author", "file:sync"), (AWAY, "others", "file:sync")]),
         (chain(VOTE, CRASH_AT_WRITE), [("kill", "author", "file:write"), (AWAY, "others", "file:write")]),
         (chain(VOTE, RENAME), [("delay", "all", ":vote"), (AWAY, "others", "file:rename")]),
@@ -203,7 +189,7 @@ def test_voters_restart_only_after_their_replies_have_left():
 
 @pytest.mark.parametrize(
     ("one", "skipped", "least"),
-    [(chain(VOTE), 4, 5), (chain(VOTE, has_lag=True), 0, 3), (chain(VOTE, has_long_reign=True), 0, 11)],
+    [(chain(VOTE), 4, 5), (chain(VOTE, has_lag=True), 0, 3)],
 )
 def test_instances_pass_before_the_first_stop(one, skipped, least):
     [absence] = matching(faults_of(one, skipped_instances=skipped), AWAY, ALL, ":vote")
@@ -214,7 +200,7 @@ def test_instances_pass_before_the_first_stop(one, skipped, least):
     ("one", "until"),
     [
         (chain(Stop(Point.VOTE, Way.RESTARTS)), "step:quorum"),
-        (chain(UNSTORED_VOTE), "step:quorum"),
+        (chain(VOTE, UNSTORED_VOTE), "step:quorum"),
         (chain(Stop(Point.QUORUM, Way.RESTARTS)), "step:rival-quorum"),
         (chain(VOTE, ending=Ending.UNINFORMED), " step:decided"),
         (chain(VOTE, RENAME), " step:decided"),
@@ -254,7 +240,7 @@ def test_without_printed_votes_only_the_replies_of_acceptors_are_stops(point, ev
 @pytest.mark.parametrize("missing", ["kill", "power", "delay"])
 def test_episode_does_without_a_kind_that_the_fault_model_lacks(missing):
     limited = program(kinds=USUAL_KINDS - {missing})
-    for one in (chain(VOTE, CRASH_AT_WRITE), chain(UNSTORED_VOTE), chain(VOTE, RENAME)):
+    for one in (chain(VOTE, CRASH_AT_WRITE), chain(VOTE, UNSTORED_VOTE), chain(VOTE, RENAME)):
         assert missing not in {fault.kind for fault in faults_of(one, of=limited)}
 
 
@@ -353,10 +339,6 @@ def test_absence_that_awaits_no_file_ends_with_the_usual_patience():
     assert [fault.duration_ns > program().scale.patience_ns for fault in absences] == [False, True, False]
 
 
-def test_crash_before_the_first_stop_has_no_earlier_leader_to_wait_for():
-    assert not any("rival" in fault.trigger for fault in faults_of(chain(UNSTORED_VOTE)))
-
-
 def test_late_requests_arrive_at_varying_times_well_after_the_restart():
     lingers = {faults_of(UNSTORED_AFTER_TAKEOVER, seed, WITHOUT_PAUSES)[1].linger_ns for seed in SEEDS}
     assert len(lingers) > 1
@@ -410,11 +392,6 @@ def test_proposer_leaves_at_a_replaced_file_too(one, model, target):
 
 def test_restart_of_all_nodes_begins_at_the_first_replaced_file():
     assert {faults_of(ALL_RESTART_AT_RENAME, seed)[0].trigger for seed in SEEDS} == {"file:rename *"}
-
-
-def test_stop_after_a_crash_is_the_next_vote_however_many_instances_were_to_pass():
-    [absence] = matching(faults_of(chain(UNSTORED_VOTE), skipped_instances=4), AWAY, "author", ":vote")
-    assert absence.trigger == "step:vote"
 
 
 def test_without_printed_votes_a_stop_at_a_decision_waits_for_a_new_one():

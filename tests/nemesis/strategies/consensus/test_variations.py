@@ -44,7 +44,7 @@ def test_each_variation_gives_some_program_chains_that_are_not_plain(name):
 
 
 CRASHES = {variation.name for variation in WITH_CRASHES}
-ON_LINKS = {"mute proposer", "deaf proposer", "late reply", "no promise", "missed decision"}
+ON_LINKS = {"late reply", "no promise"}
 AT_RENAMES = {"replaced file", "restart at a replaced file", "all restart at a replaced file"}
 STREAMS = replace(PACE, streams_only=True)
 
@@ -59,12 +59,12 @@ STREAMS = replace(PACE, streams_only=True)
         (program(pace=STREAMS, restarting=()), CRASHES | {"no promise"}),
         (program(pace=replace(PACE, renames=False)), AT_RENAMES),
         (program(ALL_STEPS._replace(single_decree=True)), AT_RENAMES | {"halves", "lag", "crash at a write"}),
-        (program(WITH_LEADER), {"deaf proposer", "no promise"}),
-        (program(Printed()), {"no promise", "vote is not stored"}),
+        (program(WITH_LEADER), {"no promise"}),
+        (program(Printed()), {"no promise"}),
         (program(takers=SIX[:1], restarting=SIX[1:]), {"proposer restarts"}),
         (
             Program(THREE_REPLICAS, TimeScale(PACE), ALL_STEPS),
-            {"bystanders leave", "only the proposer leaves", "halves", "late reply", "no promise"},
+            {"halves", "late reply", "no promise"},
         ),
     ],
 )
@@ -73,12 +73,8 @@ def test_program_loses_only_the_variations_that_need_what_it_lacks(limited, lost
 
 
 def test_variations_for_a_stable_leader_need_one():
-    only_with_leader = {"no promise to a leader", "long reign", "first vote is not stored", "leader stays"}
+    only_with_leader = {"no promise to a leader", "first vote is not stored"}
     assert offered(program(WITH_LEADER)) - offered(program()) == only_with_leader
-
-
-def test_no_episode_waits_for_a_leader_that_claims_no_progress():
-    assert "leader stays" not in offered(program(WITH_LEADER._replace(claims_progress=False)))
 
 
 MUTE_VOTE = Stop(Point.VOTE, Way.MUTE)
@@ -90,16 +86,9 @@ RENAME = Stop(Point.RENAME)
 @pytest.mark.parametrize(
     ("name", "before", "after"),
     [
-        ("mute proposer", chain(VOTE, VOTE), [chain(MUTE_VOTE, VOTE), chain(VOTE, MUTE_VOTE)]),
-        ("mute proposer", chain(Stop(Point.VOTE, Way.DEAF), RENAME), []),
-        ("proposer is down", chain(VOTE, QUORUM), [chain(Stop(Point.VOTE, Way.DOWN), QUORUM)]),
-        ("halves", chain(Stop(Point.VOTE, company=Company.NOBODY)), []),
         ("halves", chain(VOTE, QUORUM), [chain(VOTE, Stop(Point.QUORUM, company=Company.HALF))]),
-        ("first learner", chain(VOTE, QUORUM), [chain(VOTE, Stop(Point.LEARNED))]),
         ("lag", chain(VOTE, QUORUM), [chain(VOTE, QUORUM, has_lag=True)]),
         ("lag", chain(VOTE, has_lag=True), []),
-        ("long reign", chain(VOTE, QUORUM), [chain(VOTE, QUORUM, has_long_reign=True)]),
-        ("long reign", chain(QUORUM), []),
         ("late reply", chain(VOTE, VOTE, VOTE), [chain(Stop(Point.VOTE, victim=Victim.LATE_REPLY), VOTE, MUTE_VOTE)]),
         ("late reply", chain(VOTE, VOTE, PROMISES), []),
         ("late reply", chain(VOTE, QUORUM, VOTE), []),
@@ -108,10 +97,6 @@ RENAME = Stop(Point.RENAME)
         ("no promise", chain(VOTE, QUORUM), []),
         ("no promise", chain(QUORUM, PROMISES), []),
         ("no promise to a leader", chain(VOTE, QUORUM), [chain(VOTE, NO_PROMISE)]),
-        ("vote is not stored", chain(VOTE), [chain(UNSTORED_VOTE)]),
-        ("vote is not stored", chain(QUORUM), [chain(Stop(Point.LEARNED, victim=Victim.NOT_STORED))]),
-        ("vote is not stored", chain(PROMISES), []),
-        ("vote is not stored", chain(VOTE, VOTE), []),
         ("first vote is not stored", chain(VOTE, VOTE), [chain(VOTE, UNSTORED_VOTE)]),
         ("first vote is not stored", chain(VOTE, QUORUM), []),
         ("replaced file", chain(QUORUM), [chain(RENAME, has_lag=True)]),
