@@ -2,6 +2,7 @@
 
 from collections import Counter
 
+from harness.consensus.checkers.skips import LEAST_SKIPPED
 from harness.record.aimed_reads import Moment
 from harness.record.rows import FaultEvent
 from harness.runs.run import Run
@@ -57,7 +58,7 @@ class ClientMoments:
 
     def _follow_learner(self, node: int, instance: int) -> None:
         latest = self._latest_instance.get(node)
-        if latest is not None and instance > latest + 1:
+        if latest is not None and instance > latest + LEAST_SKIPPED:
             self._send(Moment.SKIPPED, node)
         self._latest_instance[node] = max(instance, latest or 0)
 

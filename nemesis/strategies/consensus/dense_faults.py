@@ -19,15 +19,15 @@ from nemesis.strategies.consensus.stop_events import RENAMED, SENT, crash_at_wri
 from nemesis.strategies.explored import DENSE_FAULTS
 from nemesis.triggers.printed_steps import STEP
 
-LENGTH_UNITS = (6, 12)
+LENGTH_UNITS = (4, 8)
 LOSSES = (0, 0.1, 0.3)
 DUPLICATES = (0, 0.1)
 LATE_SHARES = (0, 0.05, 0.3)
 LATE_UNITS = 7
 JITTER_UNITS = (0.05, 0.1, 0.4)
-CRASH_SHARES = (0.5, 0.7, 0.9)
+CRASH_SHARES = (0.7, 0.85, 0.95)
 """Of the strikes. The others cut links, or hold a node up."""
-GAP_UNITS = 1.2
+GAP_UNITS = 0.55
 """The longest time between two strikes, not counting the wait for the trigger."""
 TRIGGER_UNITS = 1.5
 """A strike is skipped if its trigger takes longer, as it does in a program that has no such step."""
@@ -38,7 +38,7 @@ STUTTER_UNITS = 0.5
 SENDS = 6
 ALL_SHARE = 0.15
 """So many crashes hit all nodes of a role, since a quorum hides what a single one forgets."""
-RECOVERY_SHARE = 0.2
+RECOVERY_SHARE = 0.3
 RECOVERY_STEPS = 4
 TORN_SHARE = 0.5
 KILL_SHARE = 0.25
@@ -63,7 +63,7 @@ class _DenseEpisode:
         length_ns = self._ns(self._length_units)
         yield [replace(fault, at_ns=None, trigger=SENT, duration_ns=length_ns) for fault in self._noise()]
         crash_share = choice(self._draw, CRASH_SHARES) if can_restart(self._model) else 0
-        gap_units = GAP_UNITS if crash_share else max(CUT_UNITS)
+        gap_units = GAP_UNITS if crash_share else min(CUT_UNITS)
         for _ in range(round(self._length_units / gap_units)):
             wait_ns = self._ns(self._draw() * gap_units)
             for stage in self._crash() if self._draw() < crash_share else [self._cut()]:

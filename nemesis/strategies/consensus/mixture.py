@@ -22,8 +22,9 @@ def with_dense_faults(run: Run, episodes: Sequence[Episode]) -> list[Episode]:
         is_dense = draw() < run.circumstances.dense_share / 2 or not program.can_take_agents_away
         return [Episode(dense_faults(program, draw))] if is_dense else list(episodes)
     mixed = [Episode(without_minority(program, draw, DECIDED, "proposer"))] if _has_stalled_in_trial(run) else []
-    for episode in episodes:
-        mixed += _dense_episodes(run, draw)
+    for position, episode in enumerate(episodes):
+        if position or len(episodes) == 1:  # the first chain may need the first instance
+            mixed += _dense_episodes(run, draw)
         is_last = any(fault.kind == "kill" and fault.duration_ns == UNTIL_THE_END for fault in episode.faults)
         waits = not is_last and (episode.has_lag or draw() < WAIT_SHARE)
         mixed.append(episode._replace(wait=recovery_wait(program, draw)) if waits else episode)

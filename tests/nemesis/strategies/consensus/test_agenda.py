@@ -17,10 +17,11 @@ from nemesis.strategies.consensus.time_scale import TimeScale
 from nemesis.strategies.consensus.variations import variations_for
 from nemesis.strategies.explored import Explored, Progress, Yield, without_ending
 from tests.nemesis.strategies.consensus.test_search import ALL_STEPS, THREE_REPLICAS, WITH_LEADER, faults_of
-from tests.nemesis.strategies.consensus.test_variations import MUTE_VOTE, VOTE
+from tests.nemesis.strategies.consensus.test_variations import QUORUM, VOTE
 
 SCALE = TimeScale(Pace(takeover_ns=SECOND, renames=True))
 SEEDS = range(12)
+RESTART = Stop(Point.QUORUM, restart=Restart.VOTERS)
 
 
 def agenda_for(printed, progress=None, seed=0):
@@ -70,7 +71,8 @@ def test_stored_campaign_goes_on_with_chains_that_it_has_not_played():
     stored = msgspec.json.decode(msgspec.json.encode(explored), type=Explored)
 
     def repeats(progress):
-        return sum(str(chain) in stored.progress.played for chain in islice(agenda_for(ALL_STEPS, progress), 30))
+        agenda = agenda_for(ALL_STEPS, progress)
+        return sum(str(agenda.next_of(PLAIN)) in stored.progress.played for _ in range(10))
 
     assert repeats(stored.progress) < repeats(Progress()) / 2
 
@@ -112,11 +114,11 @@ def test_plain_chains_and_pairs_of_variations_get_their_shares():
 
 
 def test_one_lucky_family_does_not_take_over_the_search():
-    muted = Chain((MUTE_VOTE,))
+    lagging = Chain((VOTE,), has_lag=True)
     others = {str(chain): Yield(100, 0) for chain in plain_chains(WITH_LEADER)}
-    lucky = Progress(yields=others | {str(muted): Yield(10, 1000)})
-    usual = families_played(agenda_for(WITH_LEADER), 300)["mute proposer"]
-    steered = families_played(agenda_for(WITH_LEADER, lucky), 300)["mute proposer"]
+    lucky = Progress(yields=others | {str(lagging): Yield(10, 1000)})
+    usual = families_played(agenda_for(WITH_LEADER), 300)["lag"]
+    steered = families_played(agenda_for(WITH_LEADER, lucky), 300)["lag"]
     assert usual < steered <= MAX_STEERING**2 * usual
 
 
@@ -142,9 +144,9 @@ def test_sampled_chains_include_some_that_no_single_variation_gives():
 @pytest.mark.parametrize(
     ("earlier", "later"),
     [
-        (Chain((VOTE,)), Chain((MUTE_VOTE,))),
-        (Chain((MUTE_VOTE,)), Chain((VOTE, VOTE, VOTE, VOTE))),
-        (Chain((VOTE, MUTE_VOTE)), Chain((MUTE_VOTE, VOTE))),
+        (Chain((QUORUM,)), Chain((RESTART,))),
+        (Chain((RESTART,)), Chain((VOTE, VOTE, VOTE, VOTE))),
+        (Chain((VOTE, RESTART)), Chain((RESTART, VOTE))),
     ],
     ids=["plain before varied", "varied before much longer", "last stop first"],
 )
