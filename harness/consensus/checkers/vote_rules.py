@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import partial
-from itertools import chain
+from itertools import accumulate, chain
 from typing import NamedTuple
 
 from harness.checkers import vote_rules
@@ -159,14 +159,45 @@ class VoteRules:
         return (is_newer and promise.time_ns < vote.time_ns) or self._uncertainty.precedes(promise, vote)
 
     def _unsafe(self) -> Iterator[Breach]:
+        lowest = {instance_and_value: min(ballots) for instance_and_value, ballots in self._printed_votes.items()}
         for tallies in self.instances.values():
+            rivals = dict(self._rivals(tallies))
             for ballot, tally in tallies.items():
                 vote = tally.first
-                rival = vote_rules.rival_ballot(tallies, ballot, vote.value, partial(self._can_choose, vote))
-                if rival is not None:
+                if (rival := rivals[ballot]) is not None:
                     yield self._describe_unsafe(tallies[rival], vote)
-                elif ballot == min(self._printed_votes[vote.instance, vote.value]):
+                elif ballot == lowest[vote.instance, vote.value]:
                     yield from self._unprepared(vote)
+
+    def _rivals(self, tallies: dict[Ballot, Tally]) -> Iterator[tuple[Ballot, Ballot | None]]:
+        """Each ballot with the first lower one that can choose another value, if there is any.
+
+        A duel has thousands of ballots, so they are not compared in pairs. Going up, a ballot is forgotten once promises
+        have shut it out before all remaining votes.
+        """
+        position = {ballot: number for number, ballot in enumerate(tallies)}
+        descending = sorted(tallies, reverse=True)
+        earliest_ns = accumulate((tallies[ballot].first.time_ns for ballot in descending), min)
+        open_by_value: dict[str, list[Ballot]] = {}
+        for ballot, remaining_from_ns in reversed(list(zip(descending, earliest_ns, strict=True))):
+            vote = tallies[ballot].first
+            others = []
+            for value in open_by_value.keys() - {vote.value}:
+                lower = open_by_value.pop(value)
+                if still_open := [one for one in lower if not self._is_shut_out(tallies[one], remaining_from_ns)]:
+                    open_by_value[value] = still_open
+                    others += still_open
+            candidates = {other: tallies[other] for other in sorted(others, key=position.__getitem__)}
+            yield ballot, vote_rules.rival_ballot(candidates, ballot, vote.value, partial(self._can_choose, vote))
+            open_by_value.setdefault(vote.value, []).append(ballot)
+
+    def _is_shut_out(self, tally: Tally, time_ns: int) -> bool:
+        """If so, ``_can_choose`` is false for every vote from that time on."""
+        possible = set(tally.voters)
+        for acceptor in self.acceptors if self._has_promises else ():
+            if all(promise.time_ns >= time_ns for promise in self._printed_promises.against(acceptor, tally.first)):
+                possible.add(acceptor)
+        return len(possible) < self._quorum
 
     def _unprepared(self, vote: Step) -> Iterator[Breach]:
         """A lower ballot without votes may yet propose any value. A new value is safe only once that is shut out."""

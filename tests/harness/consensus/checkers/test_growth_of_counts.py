@@ -1,4 +1,7 @@
-"""Counting the opportunities for mistakes takes steps in proportion to the run. Steps are executed lines of Python."""
+"""Checking the votes, and counting the opportunities for mistakes, takes steps in proportion to the run.
+
+Steps are executed lines of Python.
+"""
 
 import sys
 from collections.abc import Callable
@@ -9,9 +12,11 @@ import pytest
 from harness.consensus.checkers.mistake_opportunities import Electorate, Observed, count_exposures
 from harness.consensus.checkers.printed_record import Step
 from harness.consensus.checkers.vote_requests import VoteRequests
+from harness.consensus.checkers.vote_rules import VoteRules
 from harness.record import situations
 from harness.record.arrivals import Arrivals, Transmission
 from harness.record.log_lines import LogLine
+from tests.harness.consensus.checkers.step_order.given_uncertainty import Given
 
 ACCEPTORS = ("A", "B", "C")
 ROUND_NS = 100_000_000
@@ -72,3 +77,23 @@ def test_ten_times_the_run_takes_about_ten_times_the_steps(
     small: tuple[int, int], large: tuple[int, int], has_messages: bool
 ) -> None:
     assert cost_of_duels(*large, has_messages=has_messages) < 12 * cost_of_duels(*small, has_messages=has_messages)
+
+
+def cost_of_checking_a_duel(ballots: int, values: int) -> int:
+    """All acceptors promise each ballot, and one of them votes in it."""
+    promises, votes = [], []
+    for ballot in range(ballots):
+        time_ns = ballot * ROUND_NS
+        promises += [Step(LogLine(time_ns, node, ""), node, "0", str(ballot), "") for node in ACCEPTORS]
+        votes.append(Step(LogLine(time_ns + 4, "A", ""), "A", "0", str(ballot), f"v{ballot % values}"))
+    reading = {str(ballot): (ballot,) for ballot in range(ballots)}
+
+    def check() -> None:
+        assert not VoteRules(list(ACCEPTORS), 2, reading, Given(), {}, promises, votes).breaches([])
+
+    return executed_lines(check)
+
+
+@pytest.mark.parametrize("values", [1, 2, 1000])
+def test_ten_times_the_ballots_take_about_ten_times_the_steps_to_check(values: int) -> None:
+    assert cost_of_checking_a_duel(400, values) < 13 * cost_of_checking_a_duel(40, values)  # searches add a logarithm
