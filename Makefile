@@ -54,7 +54,7 @@ RELEASES = $(BIN)/torture matrix --systems --releases --budget 120 --state $(SCO
 SOUND_RELEASES := etcd-3.5.30,redis-8.8.0,nats-2.15.1
 # The Patroni of Debian 12 can lose writes (benchmarks/hunt/without-reproducer.md), and the newest refuses short timeouts.
 PATRONI := patroni[etcd3]==3.0.4
-NIGHTLY_PARTS := own-paxos own-paxos-correct yardstick paxos paxos-special planted-bugs mutation tests accidents guides library search
+NIGHTLY_PARTS := own-paxos own-paxos-correct yardstick paxos paxos-special planted-bugs mutation tests accidents guides library search growth
 # These depend on the releases of other projects.
 WEEKLY_PARTS := starts replays requests deployments oldest newest toolchains hunt etcd real-bugs tables \
 	applications buggy-releases newest-releases
@@ -223,6 +223,9 @@ nightly-library:
 nightly-search:
 	@rm -rf store/nightly/search
 	@$(BIN)/python -m benchmarks.search compare --before $(EARLIER_SEARCH) --at-least 0.25 --out store/nightly/search
+
+nightly-growth:
+	@$(BIN)/python -m benchmarks.growth
 
 nightly-starts: servers
 	@$(NIGHTLY_TESTS) $(STARTS)

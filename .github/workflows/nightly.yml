@@ -16,7 +16,7 @@ jobs:
       matrix:
         part:
           [own-paxos, own-paxos-correct, yardstick, paxos, paxos-special, planted-bugs, mutation,
-           tests, accidents, guides, library, search]
+           tests, accidents, guides, library, search, growth]
     runs-on: ubuntu-24.04
     timeout-minutes: 200 # a part is stopped after three hours
     steps:

@@ -1,0 +1,126 @@
+"""What is measured: a feature, and one dimension in which its work grows."""
+
+import json
+from collections.abc import Callable
+from pathlib import Path
+from typing import NamedTuple
+
+from benchmarks import checkers
+from benchmarks.growth.interfaces import Use
+from harness.checkers.histories.export import write_native
+from harness.examples import my_store
+
+PROGRAMS = Path(__file__).with_name("programs")
+FAULTS_LAST_MS = 4000
+CALM: dict[str, object] = {"backend": "virtual", "faults": "none", "duration": "1s", "seed": 1}
+RUN = "recorded"
+"""The name of the folder with the run that a feature works on."""
+
+
+class Row(NamedTuple):
+    name: str
+    unit: str
+    least: int
+    """The size of the baseline."""
+    usual: int
+    """How much is added to that size. It should cost at least ``costs.LEAST_WORK_SHARE`` of the baseline."""
+    use: Callable[[int, Path], Use]
+    """Gets a size, and an empty folder for its files."""
+    nightly: tuple[str, ...]
+    """The interfaces that are measured by default. They share nearly all code, so few rows need more than one."""
+    recording: Callable[[int, Path], Use] | None = None
+    """Records the run ``RUN`` for a size. That is not measured."""
+    has_pictures: bool = False
+
+    @property
+    def feature(self) -> str:
+        return self.name.partition("-")[0]
+
+
+def _printing(instances: int = 2, ballots: int = 1, value_bytes: int = 8, lines: int = 0, last: str = "same") -> Use:
+    system = f"{PROGRAMS / 'printing.py'} {instances} {ballots} {value_bytes} {lines} {last}"
+    return Use("run", {"system": system} | CALM)
+
+
+def _learning(nodes: int, folder: Path) -> Use:
+    return Use("run", {"system": f"{PROGRAMS / 'learning.py'} 5000 0 8 0 same", "nodes": nodes} | CALM)
+
+
+def _disagreement(instances: int, folder: Path) -> Use:
+    return _printing(instances, last="other")
+
+
+def _voting(tenths: int, folder: Path) -> Use:
+    return Use("run", CALM | {"system": str(PROGRAMS / "voting.py"), "rate": 40, "duration": f"{tenths * 100}ms"})
+
+
+def _built_in(seconds: int, folder: Path) -> Use:
+    return Use("run", {"backend": "simulator", "faults": "kill", "duration": f"{seconds}s", "seed": 1})
+
+
+def _real_time(rate: int, folder: Path) -> Use:
+    return Use(
+        "run", {"system": my_store.__file__, "nodes": 1, "faults": "none", "duration": "4s", "rate": rate, "seed": 1}
+    )
+
+
+def _faults(count: int, folder: Path) -> Use:
+    """Short faults on one node of a store, evenly spread over a fixed time."""
+    step_ns = FAULTS_LAST_MS * 1_000_000 // count
+    faults = [
+        {"kind": "pause", "target": "agent:n1", "at_ns": number * step_ns, "duration_ns": step_ns // 2}
+        for number in range(count)
+    ]
+    plan = {"faults": faults, "duration_ns": (FAULTS_LAST_MS + 100) * 1_000_000}
+    (folder / "faults.json").write_text(json.dumps(plan))
+    options = {"system": my_store.__file__, "plan": str(folder / "faults.json"), "rate": 10}
+    return Use("run", options | {"backend": "virtual", "seed": 1})
+
+
+def _campaign(runs: int, folder: Path) -> Use:
+    """Its runs cost about the same, unlike those of the default strategy."""
+    options = {"system": my_store.__file__, "faults": "none", "duration": "1s", "rate": 40}
+    return Use("simulate", options | {"runs": runs, "jobs": 1, "seed": 1})
+
+
+def _built_in_campaign(seconds: int, folder: Path) -> Use:
+    return Use("simulate", {"strategy": "torture", "duration": f"{seconds}s", "runs": 1, "jobs": 1, "seed": 1})
+
+
+def _history(operations: int, folder: Path) -> Use:
+    write_native(folder / "history.jsonl", checkers.events(operations, keys=10))
+    return Use("check", {}, "history.jsonl")
+
+
+def _on_run(feature: str, **options: object) -> Callable[[int, Path], Use]:
+    return lambda size, folder: Use(feature, options, RUN)
+
+
+CLI, API, PYTEST = ("cli",), ("api",), ("pytest",)
+ROWS = (
+    Row("run-instances", "instances", 2, 1000, lambda size, _: _printing(instances=size), CLI),
+    Row("run-ballots", "ballots", 1, 300, lambda size, _: _printing(ballots=size), API),
+    Row("run-log-volume", "lines", 0, 15_000, lambda size, _: _printing(lines=size), PYTEST),
+    Row("run-value-size", "bytes", 8, 20_000, lambda size, _: _printing(50, value_bytes=size), CLI),
+    Row("run-nodes", "nodes", 1, 1, _learning, API),
+    Row("run-faults", "faults", 1, 400, _faults, CLI),
+    Row("run-duration", "tenths of a second", 10, 10, _voting, PYTEST),
+    Row("run-built-in", "seconds", 1, 6, _built_in, CLI),
+    Row("run-real-time", "operations a second", 20, 200, _real_time, CLI),
+    Row("simulate-runs", "runs", 1, 1, _campaign, CLI),
+    Row("simulate-built-in", "seconds", 1, 10, _built_in_campaign, API + PYTEST),
+    Row("check-history", "operations", 10, 80_000, _history, CLI + API),
+    Row("check-built-in", "seconds", 1, 10, _on_run("check"), API, _built_in),
+    Row("report-built-in", "seconds", 1, 10, _on_run("report"), CLI, _built_in, has_pictures=True),
+    Row("replay-instances", "instances", 2, 1000, _on_run("replay"), CLI + API, _disagreement),
+    Row("explain-instances", "instances", 2, 1000, _on_run("explain"), CLI + API, _disagreement),
+    Row(
+        "shrink-instances",
+        "instances",
+        2,
+        60,
+        _on_run("shrink", budget=2, jobs=1, explain=False),
+        CLI + API,
+        _disagreement,
+    ),
+)
