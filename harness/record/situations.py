@@ -39,8 +39,9 @@ DISTURBED_SKIPS = "skips that a fault has disturbed"
 SUSPICIOUS_IN_INCARNATION = "suspicious steps within one incarnation"
 SUSPICIOUS_ACROSS_RESTART = "suspicious steps across a restart"
 """These two are present only if they are above 0, since a correct program has none."""
+RESTARTS = "restarts of a node"
 REPLACED_FILES = "files that were replaced under load"
-"""Likewise, since many programs replace none."""
+"""Likewise, since many programs have none."""
 
 MISTAKES = {
     ADOPTED: "ignores the accepted values",
@@ -63,7 +64,9 @@ _OF_SNAPSHOTS = {
     SKIPS: "a learner skipped instances, as after a snapshot",
     DISTURBED_SKIPS: "a fault came while such a learner caught up",
 }
-_NAMES = frozenset({*_OF_VOTES, *_OF_LEARNERS, *_OF_SNAPSHOTS, *map(skips_after, LAGS), REPLACED_FILES, HINDERED})
+_NAMES = frozenset(
+    {*_OF_VOTES, *_OF_LEARNERS, *_OF_SNAPSHOTS, *map(skips_after, LAGS), REPLACED_FILES, RESTARTS, HINDERED}
+)
 
 Counts = Mapping[str, int]
 

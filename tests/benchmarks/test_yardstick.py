@@ -263,3 +263,25 @@ def test_search_finds_a_blatant_mutant_on_the_real_host(program, tmp_path):
     (found,) = scores.score(tmp_path, ["blatant"], scores.Setting.of(None, seed=0, budget_s=45), jobs=1)
     assert found.verdict == "FAIL"
     assert found.rule.startswith(SAFETY)
+
+
+@pytest.mark.nightly
+@pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")
+@pytest.mark.parametrize(
+    ("program", "edit", "rule"),
+    [
+        pytest.param(
+            "paxos",
+            ("paxos.py", "len(voters) >= self.quorum", "len(voters) > self.quorum"),
+            "progress/",
+            id="all nodes",
+        ),
+        pytest.param("raft", ("raft.py", "self.ticks >= progress.retry_at", "False"), "catch-up/", id="stuck transfer"),
+        pytest.param("raft", ("journal.py", "not whole", "False"), "", id="torn write"),
+    ],
+)
+def test_search_finds_a_mistake_that_needs(program, edit, rule, tmp_path):
+    PROGRAMS[program].write(tmp_path / "edited", edited(*edit))
+    (found,) = scores.score(tmp_path, ["edited"], scores.Setting.of(None, seed=0, budget_s=120), jobs=1)
+    assert found.verdict == "FAIL"
+    assert found.rule.startswith(rule)

@@ -47,12 +47,19 @@ def counts(case: Case) -> dict[str, dict[str, int]]:
     reached = _of_learners(record, faults, election) | count_skips(record, faults)
     if case.plan.pace and (replaced := count_replaced_files(case)):
         reached[situations.REPLACED_FILES] = replaced
+    if case.plan.pace and (restarts := _restarts(record, faults)):
+        reached[situations.RESTARTS] = restarts
     if is_hindered(case):
         reached[HINDERED] = 1
     if not record.declared.accepted:
         return {"reached": reached}
     reached |= _of_votes(record, election) | _suspicious_steps(case)
     return {"reached": reached, "states": reached_states(case)} if case.plan.pace else {"reached": reached}
+
+
+def _restarts(record: ConsensusRecord, faults: list[InjectedFault]) -> int:
+    crashes = (fault for fault in faults if has_trait(fault.kind, Trait.RESTARTS))
+    return sum(_may_restart(record, node) for fault in crashes for node in fault.nodes if node in record.declared.roles)
 
 
 class _Election:
