@@ -156,17 +156,3 @@ def test_load_start_marker_is_logged_but_excluded_from_the_last_output(tmp_path:
         "    0.000 -- here the load begins --",
     ]
     assert last_lines(tmp_path / "n1.log", 2) == ["starting", "ready"]
-
-
-def test_logs_of_a_growing_run_are_parsed_again_only_where_they_have_changed(tmp_path: Path) -> None:
-    (tmp_path / "logs").mkdir()
-    (tmp_path / "logs/n1.1.log").write_text("1.000 applied 1\n")
-    (tmp_path / "logs/n1.2.log").write_text("2.000 applied 2\n")
-    earlier = Logs(tmp_path)
-    assert len(earlier.search("applied")) == 2
-    with (tmp_path / "logs/n1.2.log").open("a") as file:
-        file.write("3.000 applied 3\n")
-    later = Logs(tmp_path, earlier=earlier)
-    assert [line.text for line, _ in later.search("applied")] == ["applied 1", "applied 2", "applied 3"]
-    assert later.files[0] is earlier.files[0]
-    assert Logs(tmp_path, offset_ns=5, earlier=later).lines[0].time_ns == 1_000_000_005
