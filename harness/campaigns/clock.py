@@ -23,6 +23,10 @@ class CampaignClock:
     def elapsed_s(self) -> float:
         return time.monotonic() - self.started_s
 
+    @property
+    def has_limit(self) -> bool:
+        return self.limit_s is not None
+
     def search_left_s(self) -> float:
         return self._left_s(0)
 

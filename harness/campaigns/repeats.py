@@ -81,7 +81,7 @@ class Repeats:
         return self._spent_s + repeat.cost_s <= SHARE * self._state.processor_s
 
     def _needs_first(self, first: Repeat, is_over: bool) -> bool:
-        if self._state.clock.limit_s is None:  # all waiting repeats will get their turn
+        if not self._state.clock.has_limit:  # all waiting repeats will get their turn
             return is_over
         return any(first.cost_s < SHORT * repeat.cost_s for repeat in self._waiting)
 

@@ -39,6 +39,10 @@ def is_safety_rule(rule: str) -> bool:
     return bool(rule) and not rule.startswith(_CRASHES + _STALLS + _UNFINISHED_RUNS)
 
 
+def is_stall_rule(rule: str) -> bool:
+    return rule.startswith(_STALLS) and rule not in _BROKEN_STEPS
+
+
 def safety_first(found: Iterable[Found]) -> list[Found]:
     """Otherwise the order stays as it is."""
     return sorted(found, key=lambda one: not is_safety_rule(one.rule))

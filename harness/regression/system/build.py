@@ -14,7 +14,7 @@ from harness.record.figures import Figures
 from harness.regression.builds import BuildWorkers
 from harness.regression.measure import Measured
 from harness.regression.provenance import OtherBuildRan, Provenance
-from harness.regression.samples import USUAL_PAIRS
+from harness.regression.samples import FIRST_SEED, USUAL_PAIRS
 from harness.regression.survival import Reached
 from harness.regression.system.bench import Bench, Fit, prepare_bench
 from harness.regression.system.costs import COSTS_UNDER_FAULTS, SCENARIOS, measure_costs, scenarios_with_faults
@@ -24,6 +24,7 @@ from harness.regression.system.runs import CostRun
 from harness.regression.system.scope.comparison import Scope, read_scope
 from harness.regression.system.search import Order, search
 from harness.regression.system.service import Amounts
+from harness.regression.system.sustained_load import fit_load
 from harness.regression.system.tally import Tally, Violated
 from harness.runs.system_plan import PlanOptions, base_plan
 from harness.temporary import TemporaryDirectory
@@ -55,6 +56,8 @@ class Build:
         self.fit = Fit()
         self.watched: tuple[str, ...] = ()
         self._bench: Bench | None = None
+        self._tried: dict[tuple[str, Fit], CostRun] = {}
+        """The clean runs of ``begin_trying``, which need not be repeated."""
 
     @property
     def bench(self) -> Bench:
@@ -121,7 +124,25 @@ class Build:
 
         return results
 
+    def begin_trying(self, scenario: str) -> Callable[[], CostRun]:
+        """The scenario's first run. If it fails in any way, ``begin_costs`` repeats it and reports that."""
+        key = (scenario, self.fit)
+        finish = self._begin(_measure_without_verdict, [(scenario, FIRST_SEED)])
+
+        def result() -> CostRun:
+            try:
+                (run,) = finish()
+            except (UserError, HarnessFault) as error:
+                return CostRun({}, str(error))
+            if not run.rule:
+                self._tried[key] = run
+            return run
+
+        return result
+
     def begin_costs(self, scenario: str, seeds: Sequence[int]) -> Callable[[], list[CostRun]]:
+        if list(seeds) == [FIRST_SEED] and (run := self._tried.pop((scenario, self.fit), None)):
+            return lambda: [run]
         return partial(self._explaining_errors, self._begin(measure_costs, [(scenario, seed) for seed in seeds]))
 
     def samples(self, runs: Sequence[tuple[str, int]]) -> list[Amounts | None]:
@@ -154,6 +175,10 @@ class Build:
             store.chmod(0o755)  # nodes may run as another user
             order = Order(self.bench, store, seed, self.workers.jobs, budget_s, only_counts=True, max_runs=max_runs)
             return search(self.workers.place, order, lambda _: None).reached
+
+
+def _measure_without_verdict(bench: Bench, scenario_and_seed: tuple[str, int]) -> CostRun:
+    return measure_costs(bench._replace(store=None), scenario_and_seed)
 
 
 def _tallied(measure: Callable[[Bench, Item], Result], bench: Bench, item: Item) -> tuple[Result | Exception, Tally]:
@@ -196,6 +221,8 @@ def to_store(build: Build, store: Path, duration_ns: int | None) -> Stored:
     """Measure a build for a baseline. A scenario that cannot be measured is left out. Raises Violated."""
     build.store = store
     build.begin_preparing(store, 0)()
+    for name in SCENARIOS:
+        fit_load(name, [build])
     build.fit = build.with_takeover(duration_ns)
     names = list(SCENARIOS)
     if build.fit.takeover:

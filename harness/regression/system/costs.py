@@ -14,7 +14,8 @@ from harness.backends.lines.coverage import read_coverage
 from harness.backends.virtual.kernel.call_log import count_calls
 from harness.checkers.case import Case
 from harness.plugins.registry import plugin_for
-from harness.record.rows import RecordedRun
+from harness.record.rows import TIMED_OUT, RecordedRun
+from harness.record.safety import is_stall_rule
 from harness.record.scrubbing import WIRE
 from harness.regression.decision import RECOVERY
 from harness.regression.known_failures import known_findings_of
@@ -30,7 +31,7 @@ from harness.regression.system.scope.comparison import watched_lines
 from harness.regression.system.service import Amounts
 from harness.runs.opened_files import opened_in
 from nemesis.faults import Fault
-from nemesis.plan import SECOND
+from nemesis.plan import SECOND, Plan
 
 SYNCS = "syncs per command"
 WRITTEN = "bytes written per command"
@@ -95,11 +96,14 @@ def measure_costs(bench: Bench, scenario_and_seed: tuple[str, int]) -> CostRun:
     scenarios = plugin_for(bench.first_plan).cost_scenarios or SCENARIOS
     plan = bench.slowed(bench.plan(scenarios[scenario] | {"seed": seed}, f"the scenario {scenario!r}"))
     plan = replace(plan, virtual=replace(plan.virtual, lazy_leader=True))  # polls would count as the system's costs
+    has_clients = plugin_for(plan).checks_answers
+    if has_clients:
+        plan = _with_easing_load(plan)
     with recorded(bench, plan, scenario) as (directory, results):
-        if results.violations and bench.store is None:
-            first = results.violations[0]
-            if not known_findings_of(plan, first.rule, bench.known):
-                return CostRun({}, first.sentence)
+        rule = results.violations[0].rule if results.violations else ""
+        if rule and bench.store is None and not known_findings_of(plan, rule, bench.known):
+            rate = plan.workload.rate if is_stall_rule(rule) else 0
+            return CostRun({}, results.violations[0].sentence, rule=rule, excessive_rate=rate)
         usage = results.environment.get("usage", ())
         sample = costs_of(directory, *usage) if len(usage) == 2 else {}
         if len(usage) == 2 and not results.counts["operations"]:
@@ -112,7 +116,18 @@ def measure_costs(bench: Bench, scenario_and_seed: tuple[str, int]) -> CostRun:
         seen = Seen(
             watched_lines(directory, plan, bench.watched), _contacted(directory, usage[0]["time_ns"] if usage else 0)
         )
-        return CostRun(sample, sentence, coverage=read_coverage(directory), opened=opened, seen=seen)
+        rate = plan.workload.rate if has_clients and _has_timeouts(directory) else 0
+        return CostRun(sample, sentence, read_coverage(directory), opened, seen=seen, rule=rule, excessive_rate=rate)
+
+
+def _with_easing_load(plan: Plan) -> Plan:
+    """The load slows down after the measurement, so that a saturated system can work off its backlog."""
+    operations = plan.workload.rate * plan.duration_ns / SECOND
+    return replace(plan, workload=replace(plan.workload, slows_down=1 / operations))
+
+
+def _has_timeouts(run: Path) -> bool:
+    return any(row.error == TIMED_OUT for row in RecordedRun(run).history())
 
 
 def scenarios_with_faults(bench: Bench) -> list[str]:

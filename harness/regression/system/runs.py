@@ -33,6 +33,10 @@ class CostRun(NamedTuple):
     after_kill: Failover | None = None
     """The same failover, but with the node killed."""
     seen: Seen = Seen()
+    rule: str = ""
+    """In a scenario without faults: the first rule that the run broke."""
+    excessive_rate: float = 0.0
+    """Its operations a second, if the system stalled under them, or let some time out."""
 
 
 @contextmanager

@@ -98,6 +98,11 @@ class _Budget(CampaignClock):
         self.state = CampaignState()
 
     @property
+    def has_limit(self) -> bool:
+        """So the search does not end by repeating a run, which could not change the gate's verdict."""
+        return True
+
+    @property
     def spent_share(self) -> float:
         spent_s = max(self.state.processor_s / self._order.jobs, self.elapsed_s() / MAX_STRETCH)
         return spent_s / self._order.budget_s

@@ -41,6 +41,7 @@ from harness.regression.system.scope.comparison import ScopeComparison, aspects_
 from harness.regression.system.search import Order, Searched, search
 from harness.regression.system.service import Amounts
 from harness.regression.system.sides import Sides
+from harness.regression.system.sustained_load import fit_load
 from harness.regression.system.tally import Violated
 from harness.regression.system_plans import DURATION_NS, PLANS
 
@@ -183,6 +184,7 @@ class Stages:
         self._prepare()
         for name in SCENARIOS:
             self._settings.show(f"measuring costs under {name}")
+            self._fit_load(name)
             headlines = () if self._scenarios else [cost.name for cost in COSTS]
             scenario = Scenario(name, COSTS, headlines)
             self._scenarios.append(scenario)
@@ -195,6 +197,17 @@ class Stages:
         self._search(SHARE_AFTER_REGRESSION if self._result_so_far().worse else 1)
         self._settings.show("confirming costs")
         self._confirm(self._scenarios)
+
+    def _fit_load(self, scenario: str) -> None:
+        """A baseline has stored its load. A base without clients cannot show what the change's clients may send."""
+        base = self._base
+        head = self._head
+        if not isinstance(base, Build):
+            return
+        is_same_kind = plugin_for(base.bench.first_plan) is plugin_for(head.bench.first_plan)
+        note = fit_load(scenario, [base], [head]) if is_same_kind else fit_load(scenario, [base, head])
+        if note:
+            self._note(note)
 
     @property
     def _confirming_seed(self) -> int:
