@@ -61,7 +61,7 @@ EXAMPLES = {
     type=Duration(),
     help="The processor time of each job. The verdict says what did not fit. Confirming a regression may take longer. "
     "With --system: that of the search alone.  [default: until all costs are measured; --system: 90s; "
-    "a Consensus: 40s]",
+    "with `learned`: 40s, or 30s with a client]",
 )
 @click.option(
     "--seed",
