@@ -16,7 +16,7 @@ from harness.failures.reproducing.shrinking.moves import sweep
 from nemesis.faults import KINDS, Fault
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import SECOND, Plan
-from nemesis.strategies.explored import WAIT_FOR_LEARNERS
+from nemesis.strategies.explored import DENSE_FAULTS, WAIT_FOR_LEARNERS
 
 SHORT_NS = 2 * SECOND
 SEEDS = 3
@@ -46,6 +46,8 @@ def _reduce_episodes(best: Best) -> None:
         if count >= len(_episodes(best.plan)) or best.take_first(_last_episodes(best, count)) is not None:
             break
     _end_at_failure(best)
+    sweep(best, _without_some_episodes)
+    sweep(best, _without_one_kind)
     sweep(best, _without_one_episode)
     sweep(best, _without_one_fault)
     _end_at_failure(best)
@@ -67,6 +69,28 @@ def _last_episodes(best: Best, count: int) -> Iterator[Plan]:
     for step in range(SEEDS):
         for end in ends:
             yield replace(_with_episodes(plan, episodes[end - count : end]), seed=plan.seed + step)
+
+
+def _without_some_episodes(best: Best) -> Iterator[Move]:
+    """A mistake in storage may need several crashes, with any number of other episodes between them."""
+    plan = best.plan
+    dense = {fault.episode for fault in plan.faults if fault.scenario == DENSE_FAULTS}
+    episodes = _episodes(plan)
+    if len(episodes) <= SUSPECTS:
+        return
+    if dense and len(dense) < len(episodes):
+        yield "all but the dense faults", _with_episodes(plan, dense)
+        yield "the dense faults", _with_episodes(plan, set(episodes) - dense)
+    yield f"the first half of {len(episodes)}", _with_episodes(plan, episodes[len(episodes) // 2 :])
+
+
+def _without_one_kind(best: Best) -> Iterator[Move]:
+    """The delay stays, since it keeps an episode of dense faults going."""
+    plan = best.plan
+    for kind in dict.fromkeys(fault.kind for fault in plan.faults if fault.scenario == DENSE_FAULTS):
+        dropped = [fault for fault in plan.faults if fault.scenario == DENSE_FAULTS and fault.kind == kind]
+        if kind != "delay" and len(dropped) > 1:
+            yield kind, replace(plan, faults=tuple(fault for fault in plan.faults if fault not in dropped))
 
 
 def _without_one_episode(best: Best) -> Iterator[Move]:

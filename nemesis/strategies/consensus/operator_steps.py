@@ -6,7 +6,6 @@ from typing import NamedTuple
 from nemesis.draws import Draw, between, choice, stream
 from nemesis.faults import Fault, Trait, has_trait
 from nemesis.faults.verify import VERIFY
-from nemesis.recovery.removed_nodes import REMOVES_NODE
 from nemesis.strategies.consensus.circumstances import Links
 from nemesis.strategies.consensus.run import Run
 from nemesis.strategies.consensus.stop_events import DECIDED
@@ -37,25 +36,25 @@ def with_operator_steps(run: Run, episodes: Sequence[Episode]) -> Iterator[Seque
     if draw() >= RUNS_WITH_ACTIONS:
         actions = []
     undos: dict[int, Fault] = {}
-    has_acted = False
+    has_removed = False
     for position, episode in enumerate(episodes):
         faults = list(episode.faults)
         if actions and faults and draw() < EPISODES_WITH_ACTION:
-            has_acted = True
             name = choice(draw, actions)
+            has_removed |= name in operator.removals
             target = named_nodes([choice(draw, run.program.model.nodes)])
             faults.append(_action(run, name, target, beside=choice(draw, faults)))
             if name in operator.undone_by:
                 due = min(position + between(draw, *UNDO_AFTER_EPISODES), len(episodes) - 1)
                 undos[due] = _action(run, operator.undone_by[name], target, beside=comparison_of_digests())
-            if name in operator.undone_by or REMOVES_NODE.search(name):  # a second one might leave no quorum
+            if name in operator.undone_by or name in operator.removals:  # a second one might leave no quorum
                 actions = []
         yield faults
         if position in undos:
             yield [undos[position]]
         if _compares_digests(run, episode, draw):
             yield [comparison_of_digests()]
-        elif not has_acted:  # an action may have removed a node
+        elif not has_removed:  # a removed node learns nothing
             yield episode.wait
 
 

@@ -27,6 +27,8 @@ class Operator(NamedTuple):
     actions: tuple[str, ...] = ()
     undone_by: Mapping[str, str] = {}
     has_digest: bool = False
+    removals: tuple[str, ...] = ()
+    """The actions that take a node out of service."""
 
 
 class Program(NamedTuple):
