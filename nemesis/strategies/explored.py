@@ -21,7 +21,9 @@ MINORITY_DOWN = "a minority stays down"
 INTERLUDES = (OPERATOR_STEP, WAIT_FOR_LEARNERS, MINORITY_DOWN)
 """The scenarios of the steps between two episodes. A plan numbers them as episodes too."""
 MAX_DRY_RUNS = 2
-"""A search whose runs reach nothing new still gets a quarter of the campaign."""
+"""A search whose runs reach nothing new gets up to three times less of the campaign."""
+EPISODES_PER_STORM = 2
+"""In time, while both reach something new. The episodes have crashes and torn writes too."""
 FADING = 0.7
 """Each run multiplies the weight of the earlier ones by this, because a family's first episodes always find new states."""
 FORGOTTEN_BELOW = 0.05
@@ -80,7 +82,7 @@ class Progress(msgspec.Struct):
 
     @property
     def is_turn_of_storms(self) -> bool:
-        return self.storms.calls < self.episodes.calls
+        return EPISODES_PER_STORM * self.storms.calls < self.episodes.calls
 
 
 class Explored(msgspec.Struct):

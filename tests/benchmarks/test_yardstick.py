@@ -277,7 +277,12 @@ def test_search_finds_a_blatant_mutant_on_the_real_host(program, tmp_path):
             id="all nodes",
         ),
         pytest.param("raft", ("raft.py", "self.ticks >= progress.retry_at", "False"), "catch-up/", id="stuck transfer"),
-        pytest.param("raft", ("journal.py", "not whole", "False"), "", id="torn write"),
+        pytest.param(
+            "raft",
+            ("journal.py", "self.rewrite(records)\n        self.sync()", "assert False\n        self.sync()"),
+            "crash/",
+            id="torn write",
+        ),
     ],
 )
 def test_search_finds_a_mistake_that_needs(program, edit, rule, tmp_path):

@@ -1,7 +1,7 @@
 """The episodes in which a learner stays away for long, instead of a ballot being stopped.
 
 A *lag* lasts for so many instances that the learner needs a snapshot. The transfer is then interrupted at one of the
-learner's first replies. No line shows that moment, so the episodes count up through the replies.
+learner's first replies. No line shows that moment, so the episodes try different replies.
 An *idle absence* lasts for minutes, which cost little in virtual time, while hardly any values come.
 In a *long outage*, the nodes beyond a declared quorum are down for longer than a recovery may take.
 """
@@ -24,9 +24,9 @@ from nemesis.tolerance.fault_model import named_nodes
 from nemesis.triggers.printed_steps import REPLY_AFTER_RETURN, STEP
 
 INSTANCES_IN_RUN = 300
-REPLIES = 4
-"""An election and a refused request may come before the transfer."""
-DOWN_SHARE = 0.6
+REPLIES = (2, 1, 3, 2, 1, 4)
+"""The lags take turns. A transfer mostly follows an early reply, but an election and a refused request may come first."""
+DOWN_SHARE = 0.8
 """A node that was down has not raised its ballot, and gets no backlog of messages, so its transfer begins sooner."""
 RECEIVER_SHARE = 0.3
 DECISIONS_AFTER_TAKEOVER = 3
@@ -53,7 +53,8 @@ def lags(run: Run, draw: Draw) -> list[Episode]:
 
 def lag(run: Run, instances: int, number: int, draw: Draw) -> Episode:
     """``number`` counts those of the run."""
-    reply = 1 + (run.progress.played.get(lag_name(instances), 0) + number) % REPLIES
+    turn = run.progress.played.get(lag_name(instances), 0) + number
+    reply = REPLIES[turn % len(REPLIES)]
     stages = enumerate(_lag(run, instances, reply, draw), 1)
     faults = [replace(one, stage=at, scenario=lag_name(instances)) for at, stage in stages for one in stage]
     return Episode(faults, has_lag=True)
