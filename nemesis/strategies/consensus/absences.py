@@ -28,7 +28,8 @@ REPLIES = (2, 1, 3, 2, 1, 4)
 """The lags take turns. A transfer mostly follows an early reply, but an election and a refused request may come first."""
 DOWN_SHARE = 0.8
 """A node that was down has not raised its ballot, and gets no backlog of messages, so its transfer begins sooner."""
-RECEIVER_SHARE = 0.3
+RECEIVER_SHARE = 0.4
+RESTART_SHARE = 0.5
 DECISIONS_AFTER_TAKEOVER = 3
 _RETURNED = STEP + REPLY_AFTER_RETURN
 
@@ -82,8 +83,11 @@ def _lag(run: Run, instances: int, reply: int, draw: Draw) -> Iterator[Stage]:
     if not slow:
         return
     yield slow
-    if may_crash and draw() < RECEIVER_SHARE:
-        yield faults.restart(in_transfer, "author", between(draw, 0, 2 * scale.flight_ns))
+    if draw() < RECEIVER_SHARE:
+        if may_crash and draw() < RESTART_SHARE:
+            yield faults.restart(in_transfer, "author", between(draw, 0, 2 * scale.flight_ns))
+        else:  # it keeps a part of one snapshot until the sender has the next
+            yield faults.cut(in_transfer, "author", has_lagged, LOST, limit_ns)
         return
 
     # The sender still gets the reply. What it then sends arrives when the others are a whole snapshot further.
