@@ -192,7 +192,7 @@ nightly-own-paxos-correct:
 nightly-yardstick:
 	@$(YARDSTICK) check
 	@[ -f store/nightly/draw-$(TODAY)/draw.json ] || $(YARDSTICK) draw store/nightly/draw-$(TODAY) --mutants 16 --seed $(TODAY)
-	@$(YARDSTICK) score store/nightly/draw-$(TODAY) --seed $(TODAY) --jobs $(JOBS) --floor 6
+	@$(YARDSTICK) score store/nightly/draw-$(TODAY) --seed $(TODAY) --jobs $(JOBS) --floor 9
 
 nightly-paxos:
 	@$(SIMULATE) --runs 5000
