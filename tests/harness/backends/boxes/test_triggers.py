@@ -61,8 +61,8 @@ def test_log_line_fires_a_trigger_event(run: Running, node: Node) -> None:
 
 @pytest.mark.slow
 @pytest.mark.sampled
-def test_endless_output_keeps_the_log_bounded(run: Running, node: Node) -> None:
-    much = "yes a line of the usual length, as programs print them when they tell what they do | head -c 60000000"
+def test_much_output_keeps_the_log_bounded(run: Running, node: Node) -> None:
+    much = f"yes {'long enough to stay below the limit on lines ' * 7}| head -c 60000000"
     run.backend.watch(["said:marked"])
     run.replace_program(node, "sh", "-c", f"echo first; {much}; echo; echo mark; echo last")
     assert next_event(run).kind == "said:marked"
