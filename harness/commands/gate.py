@@ -59,9 +59,10 @@ EXAMPLES = {
 @click.option(
     "--budget",
     type=Duration(),
-    help="The processor time of each job. The verdict says what did not fit. Confirming a regression may take longer. "
-    "With --system: that of the search alone.  [default: until all costs are measured; --system: 90s; "
-    "with `learned`: 40s, or 30s with a client]",
+    help="The processor time that each of the --jobs may use. With --system, it limits only the search for violations; "
+    "building and measuring take extra time. For the built-in Paxos it covers the whole gate, and the verdict says "
+    "what did not fit.  [default: --system: 90s; with `learned`: 40s, or 30s with a client; "
+    "built-in Paxos: until all costs are measured]",
 )
 @click.option(
     "--seed",

@@ -13,7 +13,7 @@ from harness.commands.one_screen import ROWS, Paragraph, first_lines, print_fitt
 from harness.commands.output import MARKS, MAX_SENTENCE, print_styled
 from harness.commands.wrapping import wrapped_to
 from harness.record.log_warnings import LogWarnings
-from harness.record.results import CHECK_PREFIX, CheckResult, Results, Verdict
+from harness.record.results import CheckResult, Results, Verdict
 from harness.text.lists import joined
 from harness.text.times import span
 from nemesis.faults import KINDS
@@ -29,6 +29,7 @@ from reports.text.caveats import (
     caveats_of,
     faults_not_tried,
     situation_rows,
+    skipped_checks,
 )
 from reports.wording import count, printed, share
 
@@ -80,9 +81,8 @@ def _print_passed_paxos(results: Results, sentence: str, warnings: Sequence[str]
 
 
 def _not_checked(results: Results) -> str:
-    untested = [check.name for check in results.checks if check.not_tested]
-    left_out = [name.removeprefix(CHECK_PREFIX) for name in results.not_tried if name.startswith(CHECK_PREFIX)]
-    return joined(list(dict.fromkeys([*untested, *left_out])))
+    untested = {check.name: check.name for check in results.checks if check.not_tested}
+    return joined(list((untested | skipped_checks(results)).values()))
 
 
 def _service(results: Results) -> str:

@@ -49,7 +49,13 @@ EXAMPLES = {
 @click.argument("path", type=PATH, metavar="PLAN|RUN")
 @backend_option("the recorded one; Paxos: simulator")
 @click.option("--budget", type=click.IntRange(1), help="Maximum number of runs.  [default: 400; virtual: no limit]")
-@click.option("--for", "time_limit", type=Duration(), help="Maximum real time.  [default: no limit; virtual: 2m]")
+@click.option(
+    "--for",
+    "time_limit",
+    type=Duration(),
+    help="Real time for the whole command. It may take 5 % longer, or 15 s if that is more.  "
+    "[default: no limit; virtual: 2m for the search alone]",
+)
 @jobs_option(None, "1; virtual: one for each core")
 @click.option(
     "--confirm",

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Annotated, Any
 
 import msgspec
+from msgspec.structs import replace
 
 from harness.errors import UserError
 from harness.files import write_atomically
@@ -253,7 +254,10 @@ class Results(msgspec.Struct, frozen=True):
     def scope(self) -> Scope | None:
         """For your own Paxos: its ``transports`` and the ``sizes`` of its cluster."""
         stored = next((check.stats["scope"] for check in self.checks if "scope" in check.stats), None)
-        return None if stored is None else msgspec.convert(stored, Scope)
+        if stored is None:
+            return None
+        skipped = {check.name: check.summary for check in self.checks if CHECK_PREFIX + check.name in self.not_tried}
+        return replace(msgspec.convert(stored, Scope), skipped=skipped)
 
     @property
     def has_no_requests(self) -> bool:

@@ -44,6 +44,8 @@ class Scope(msgspec.Struct, frozen=True, omit_defaults=True):
     """What was checked above the log, such as ``reads at a new leader`` -> how often."""
     unchecked: tuple[str, ...] = ()
     """What one more declaration would add, in words."""
+    skipped: dict[str, str] = {}
+    """A check that some run has skipped -> the reason of the first such run."""
 
     @property
     def fault_model(self) -> str:
@@ -60,6 +62,7 @@ class Scope(msgspec.Struct, frozen=True, omit_defaults=True):
             is_without_faults=self.is_without_faults and other.is_without_faults,
             sizes=dict(Counter(self.sizes) + Counter(other.sizes)),
             service=dict(Counter(self.service) + Counter(other.service)),
+            skipped=other.skipped | self.skipped,
             circumstances={
                 name: _clearer(self.circumstances.get(name, why), why)
                 for name, why in (self.circumstances | other.circumstances).items()

@@ -103,8 +103,8 @@ def caveats_of(outcome: Outcome) -> Caveats:
     if outcome.verdict == "PASS" and TIMED_RUNS in outcome.not_tried:
         caveats = caveats._replace(limits=LIMITS_OF_STEPS)
     elif outcome.verdict == "PASS":
-        checks = [name.removeprefix(CHECK_PREFIX) for name in outcome.not_tried if name.startswith(CHECK_PREFIX)]
-        caveats = caveats._replace(not_tried=_untried_faults(faults_not_tried(outcome)), not_checked=joined(checks))
+        checks = joined(list(skipped_checks(outcome).values()))
+        caveats = caveats._replace(not_tried=_untried_faults(faults_not_tried(outcome)), not_checked=checks)
     if outcome.verdict == "PASS":
         counts = outcome.situation_counts
         is_search = not isinstance(outcome, Results)
@@ -168,6 +168,13 @@ def situation_rows(lines: Sequence[SituationLine]) -> list[tuple[str, str]]:
 def situations_as_json(outcome: Outcome) -> list[dict[str, str | int | bool]]:
     lines = situation_lines(outcome.situation_counts)
     return [{"situation": situation, "count": times, "never": not times} for situation, times in lines]
+
+
+def skipped_checks(outcome: Outcome) -> dict[str, str]:
+    """The name of each check that no run has made -> that name with its reason, if one is recorded."""
+    names = [name.removeprefix(CHECK_PREFIX) for name in outcome.not_tried if name.startswith(CHECK_PREFIX)]
+    reasons = outcome.scope.skipped if outcome.scope else {}
+    return {name: f"{name} ({reasons[name]})" if name in reasons else name for name in names}
 
 
 def faults_not_tried(outcome: Outcome) -> list[str]:

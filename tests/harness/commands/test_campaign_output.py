@@ -8,6 +8,7 @@ from harness.campaigns.tally import CampaignResult
 from harness.checkers.blackbox.eventually import backlog_advice
 from harness.commands.campaign_output import print_campaign
 from harness.findings.finding import NEW, NOT_CONFIRMED, STEP_IS_GONE, Finding
+from harness.record.scope import Scope
 from harness.record.search_files import SITES
 from nemesis.faults import Fault
 from nemesis.plan.reproducer import Symptom
@@ -63,6 +64,14 @@ def test_pass_names_the_checks_that_no_run_made_before_any_fault(summary):
     text = summary(not_tried=("kill", "check/progress", "check/catch-up"), fault_model="agents crash for good")
     assert "left out no run checked progress and catch-up; no kill took effect" in text
     assert "more in the report" not in summary(not_tried=("check/progress",))
+
+
+def test_pass_says_why_no_run_made_a_check(summary):
+    first = Scope("agents crash", skipped={"catch-up": "the system file waives it", "progress": "too few agents"})
+    later = Scope("agents crash", skipped={"catch-up": "the run was interrupted"})
+    text = summary(not_tried=("check/catch-up",), fault_model="agents crash", scope=first.merged(later))
+    assert "no run checked catch-up (the system file waives it);" in text
+    assert "too few agents" not in text, "another run has checked progress"
 
 
 def test_failure_leads_with_its_findings(summary):

@@ -10,6 +10,7 @@ import pytest
 import harness
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.examples import own_paxos
+from reports.text.caveats import caveats_of
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")]
 
@@ -123,6 +124,7 @@ def test_campaign_adds_up_the_compared_instances_and_states_its_fault_model():
     assert "crash for good" in result.fault_model
     assert {"check/validity", "check/progress"} <= set(result.not_tried), "it submits nothing, and ends"
     assert "check/agreement" not in result.not_tried
+    assert "validity (the program makes its own values" in caveats_of(result).not_checked
     assert "Not checked:" in Path(result.report).read_text()
 
 
