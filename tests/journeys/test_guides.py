@@ -15,7 +15,6 @@ ONE_BUG = ("search.md", "explain.md", "shrink.md", "retest.md", "known-findings.
 FOLLOWED = {
     *ONE_BUG,
     "installing.md",
-    "test-a-paxos.md",
     "test-a-server.md",
     "pytest.md",
     "gate.md",
@@ -59,7 +58,7 @@ def test_example_store_passes_from_the_shell_and_from_pytest(user):
 @pytest.mark.nightly
 @pytest.mark.usefixtures("virtual_time")
 def test_raft_gets_the_search_of_a_paxos(user):
-    follow("test-a-paxos.md", user)
+    Tutorial.read("consensus.md", "reference").follow(user)
 
 
 @pytest.mark.nightly
