@@ -176,7 +176,7 @@ servers: set-up
 	@$(BIN)/pip install --quiet --disable-pip-version-check dramatiq==2.2.1 redis '$(PATRONI)'
 	@ln -sf $(CURDIR)/$(BIN)/patroni build/bin/
 
-# CONTRIBUTING.md has the figures from which the floors of the parts come.
+# CONTRIBUTING.md describes the floors of the parts.
 nightly-own-paxos:
 	@$(OWN_PAXOS) leader --floor 14
 	@$(OWN_PAXOS) leader --slower 20 --floor 12

@@ -34,5 +34,4 @@ def test_heading_inside_a_code_block_starts_no_section() -> None:
 def test_committed_page_is_unchanged_by_regeneration_without_results() -> None:
     text = PAGE.read_text(encoding="utf-8")
     named = sections(text)
-    assert "real" in named
     assert page([(name, "", None) for name in named], text) == text

@@ -16,16 +16,14 @@ MAX_FAULTS_SHOWN = 5
 TITLE = """\
 # Bugs in real systems
 
-This page shows what the [default search](search.md) finds in other people's programs.
+This page lists known bugs of other people's programs, and says how to score the [default search](search.md) on them.
 It is generated from the tables in `harness/devtools/known_bugs/` and from `docs/real-bugs.jsonl`; do not edit it.
-Each result names the commit of the harness that measured it.
 """
 INTRODUCTION = """\
 ## Failures of installed systems
 
 `harness/devtools/known_bugs/rows.toml` lists bugs and documented limitations of the bundled systems, with their settings,
-causes and sources. Each row was set up for a failure that was already known, so these results are not blind.
-Today's search may miss some.
+causes and sources. Each row was set up for a failure that was already known, so its result is not blind.
 A row appears on this page once you have measured it:
 
 ```sh

@@ -24,7 +24,7 @@ The command unpacks the releases into `build/releases/`, for which it needs pip,
 It keeps the campaigns in `store/releases/`, and continues them after an interrupt or with a larger `--budget`.
 
 A bug is *found* if a failed run has its symptom, and a retest of that run on the fixed release does not.
-The last column shows how much processor time the campaign had used when that run ended.
+`--write` adds a column to this page, with the processor time that the campaign had used when that run ended.
 A bug may also be found in another release than the listed one, if that release has it too. Each bug counts only once.
 
 That retest is weak evidence: it has only two runs of a plan that is not shrunk, and the fixed release has many other fixes too.
@@ -35,8 +35,8 @@ The column *written plan* says whether a plan that was written for the bug trigg
 necessary faults, and a miss is due to its search or its checks.
 `harness/devtools/known_bugs/releases/bugs/` has each bug's defect, symptom, plan and evidence, or what prevents a plan.
 
-**These scores are not blind**: several of the search's scenarios are modelled on the bugs of the first table.
-Each release had one short campaign, and another seed finds other bugs.
+**A score on these bugs is not blind**: several of the search's scenarios are modelled on them.
+Each release gets only one campaign, and another seed finds other bugs.
 [Measurements](../reference/measured.md#real-bugs) has blind scores for other programs.
 """
 
@@ -58,8 +58,7 @@ def sections(scores: Sequence[Score]) -> list[str]:
         blocks += _bug_blocks(revealed, sides)
     about = (
         "A failure that matches no listed bug is another bug, a documented limitation or a false alarm. "
-        "`--ids newest` searches the newest release of each program for those. "
-        "`docs/real-bugs.jsonl` also has those of the older releases."
+        "`--ids newest` searches the newest release of each program for those."
     )
     blocks += ["### Other failures", about]
     if sides:
@@ -130,7 +129,7 @@ def _bug_blocks(bugs: Sequence[Bug], all_sides: ScoresBySide) -> list[str]:
         rows.append((f"[{bug.id}]({bug.link})", versions, bug.triggered, *results))
     lines = [f"* The harness at {name} {totals(bugs, side.values())}." for name, side in sides.items()]
     table = markdown_table(("bug", "buggy, fixed", "written plan", *sides), rows)
-    return ["\n".join(lines) or "No score is recorded.", table]
+    return ["\n".join(lines) or "No score is recorded for this release.", table]
 
 
 def _result(bug: Bug, score: Score | None) -> str:
