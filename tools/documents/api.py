@@ -62,15 +62,38 @@ FUNCTIONS = (
     "quantile",
     "bundle",
 )
-RECORDS = (Node, Image, RunResult, CampaignResult, Recording, Op, InjectedFault, LogLine)
+RECORDS = (
+    Node,
+    Image,
+    Service,
+    Variables,
+    RunResult,
+    CampaignResult,
+    Finding,
+    ReplayResult,
+    Explanation,
+    ShrinkResult,
+    RetestResult,
+    PlanRetest,
+    Bundle,
+    Recording,
+    Op,
+    InjectedFault,
+    LogLine,
+)
 MAIN_MEMBERS: dict[type, str] = {
     Image: "name volumes user entrypoint cmd env mounts healthcheck",
     InjectedFault: "kind nodes start_ns end_ns hit(node)",
     CampaignResult: "verdict sentence runs failures findings failed_runs violations excused not_tried directory report",
+    Service: "name role once depends_on restart",
+    Bundle: "description contents",
+    ReplayResult: "verdict tries reproduced violations exact directory exit_code",
+    Explanation: "headline summary events notes exact",
+    ShrinkResult: "plan rule sentences minimal plan_file test_file run variations variations_failed",
+    Finding: "status state title count sentence rule directory cause plan other_plans explanation",
+    PlanRetest: "plan verdict sentence chance run",
 }
 """The members of large classes that the page describes. It names the others, which are just as public."""
-ONLY_NAMED = (Service, Variables, Bundle, ReplayResult, Explanation, ShrinkResult, Finding, RetestResult, PlanRetest)
-"""The page names the members of these classes, and leaves their descriptions to the code."""
 TOPICS = {
     "[The system file](your-system.md)": "cluster_sizes roles client_roles excluded_faults test_first_boot child_faults",
     "[Container images](images.md)": "image",
@@ -104,7 +127,6 @@ def reference() -> str:
         "## Consensus",
         _consensus(),
         *map(_record, RECORDS),
-        *map(_names_of_members, ONLY_NAMED),
     ]
     return "\n\n".join(part.strip() for part in parts) + "\n"
 
@@ -150,11 +172,6 @@ def _record(kind: type) -> str:
     table = markdown_table(("member", "meaning"), ((name, members[name]) for name in main))
     others = ", ".join(name for name in members if name not in main)
     return f"## {kind.__name__}\n\n{table}\n`{_source_file(kind)}` describes its other members: {others}."
-
-
-def _names_of_members(kind: type) -> str:
-    names = ", ".join(name for name, _ in _members(kind))
-    return f"## {kind.__name__}\n\n`{_source_file(kind)}` describes its members: {names}."
 
 
 def _source_file(kind: type) -> str:
