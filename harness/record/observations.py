@@ -91,6 +91,10 @@ class ServiceRequest(Observation):
     """The process and the sequence number of its operation in the history. None for background work."""
 
 
+class Print(Observation):
+    """A write that ends one line of the node's log. That line has the same time."""
+
+
 class Arrival(Observation):
     message: int
 
@@ -222,7 +226,7 @@ class Waits(Observation):
 
 Observed = (
     Lifecycle | Message | Arrival | FileCall | SyncEnd | FailedCall | FileUndone | FileCorrupted | CopyChange | Waits
-    | Secrets | ServiceRequest | Receipt
+    | Secrets | ServiceRequest | Receipt | Print
 )  # fmt: skip
 
 

@@ -10,8 +10,10 @@ from harness.text.times import instant
 from reports.wording import count, printed, shown
 
 MAX_FRAMES = 3
-MAX_REPLY_FRAMES = 6
-"""For a wrong reply. Its innermost frames are the transport, and the line that decided on it comes after them."""
+MAX_PRINT_FRAMES = 4
+"""For a log line. Its innermost frame is often a helper."""
+MAX_REPLY_FRAMES = 5
+"""For a wrong reply. Its innermost frames may be the transport, and the line that decided on it comes after them."""
 LEFT_COLUMN_WIDTH = 24
 MAX_TEXT = 320
 MAX_SENTENCE = 600
@@ -80,9 +82,15 @@ def broken_rule(event: Event) -> str:
 def place_of(event: Event) -> str:
     """A column has room for one frame, and for its caller in another package."""
     if not event.column:
-        return short_stack(event.stack, MAX_REPLY_FRAMES if event.is_key and event.peer else MAX_FRAMES)
+        return short_stack(event.stack, _frame_limit(event))
     own = [frame for frame in event.stack if frame.is_own]
     return short_stack(event.stack, len({PurePosixPath(frame.file).parent for frame in own[:2]}) or 1)
+
+
+def _frame_limit(event: Event) -> int:
+    if event.is_key and event.peer:
+        return MAX_REPLY_FRAMES
+    return MAX_PRINT_FRAMES if event.text.startswith("logged `") else MAX_FRAMES
 
 
 def short_stack(stack: tuple[Frame, ...], limit: int = MAX_FRAMES) -> str:

@@ -119,6 +119,7 @@ def distinct(faults: Sequence[InjectedFault]) -> list[InjectedFault]:
 def between(faults: Sequence[InjectedFault], mistake: str, blamed: Op, wrong: Op) -> InjectedFault | None:
     """The first fault from the blamed call to the wrong result, of the sort that is likeliest to cause this mistake."""
     harmful = [fault for fault in faults if fault.kind not in LEAVES_STATE_ALONE and fault.start_ns <= wrong.time_ns]
+    harmful = [fault for fault in harmful if fault.kind != "delay" or fault.start_ns > 0]  # that is a run's background
     at_its_requests = [fault for fault in harmful if fault.key == blamed.key and fault.end_ns >= blamed.start_ns]
     if at_its_requests:
         return at_its_requests[0]

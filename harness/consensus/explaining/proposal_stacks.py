@@ -3,12 +3,10 @@
 Those are found by comparison: a broadcast of another kind, such as a Prepare, has the same innermost frames.
 """
 
-from itertools import takewhile
-
 from harness.consensus.explaining.conversation import Sent
 from harness.consensus.explaining.story import Proposal, Story
 from harness.failures.explaining.clues import CERTAIN, Clue
-from harness.failures.explaining.stacks import Taken
+from harness.failures.explaining.stacks import Taken, without_shared_frames
 from harness.record.explanation import Event, Frame
 
 SEARCHED_MESSAGES = 300
@@ -31,7 +29,7 @@ class ProposalStacks:
         stacks = {}
         for proposal, send in self._sends.items():
             other_stack = _stack_at(self._other_broadcast(send), taken)
-            stacks[proposal] = _without_shared_frames(_stack_at(send, taken), other_stack)
+            stacks[proposal] = without_shared_frames(_stack_at(send, taken), other_stack)
         return stacks
 
     def _other_broadcast(self, send: Sent) -> Sent | None:
@@ -47,10 +45,3 @@ def _clue(message: Sent) -> Clue:
 
 def _stack_at(message: Sent | None, taken: Taken) -> Stack:
     return taken.attach(_clue(message)).event.stack if message else ()
-
-
-def _without_shared_frames(stack: Stack, other: Stack) -> Stack:
-    """The stack stays whole if none of the user's own frames would be left."""
-    shared = list(takewhile(lambda pair: pair[0] == pair[1], zip(stack, other, strict=False)))
-    rest = stack[len(shared) :]
-    return rest if any(frame.is_own for frame in rest) else stack

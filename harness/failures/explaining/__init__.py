@@ -25,7 +25,6 @@ These find the roots, on which the violation depends directly:
     leftovers.py     a temporary file that a later incarnation has reused
     replacements.py  a file that was replaced with an outdated or an unsynced copy
     restarts.py      the restarts of a node whose digest differs; digests.py says which node, and since when
-    deviations.py    the instances that such a node has skipped, and the lines that only it has printed
     holdups.py       a node that was held up while the others moved on
     blamed_calls.py  the calls that a specification's diagnosis blames; exchanges.py finds their messages
     trail.py         where a value went, and what destroyed its copies
@@ -33,11 +32,16 @@ These find the roots, on which the violation depends directly:
     links.py         what a node that stays behind is no longer sent
     stuck.py         what nodes wait for in an outage; waiting.py has their threads
 
-These add what a reader needs to find the faulty line:
+These follow a wrong result or a divergence through a replicated log. They begin in through_log.py and deviations.py:
 
-    replies.py      which node has answered a call, and the reply whose stack to take
-    value_lines.py  the nodes' lines with the blamed value, and the snapshots between them
-    instances.py    the instances of the log that the value was in
+    learning.py       which instances each node has learned; placing.py finds a call among them
+    instances.py      the instances that a call was in; value_lines.py has the other lines with its value
+    lag.py            how far the node that answered was behind
+    jumps.py          the restarts and transfers that have replaced a node's state; jump_lines.py describes one
+    snapshots.py      the files and messages with such a state; snapshot_data.py decodes them
+    audits.py         how that state contradicts the log
+    replies.py        which node has answered a call, and the reply whose stack to take
+    early_returns.py  a call that has returned without a reply
 
 side_by_side.py explains an application by its requests instead:
 

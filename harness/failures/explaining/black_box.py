@@ -23,7 +23,7 @@ from harness.failures.explaining.blamed_calls import follow_blamed_calls
 from harness.failures.explaining.clues import Clue, Clues
 from harness.failures.explaining.counters import add_forgotten_counter
 from harness.failures.explaining.crashes import add_crash
-from harness.failures.explaining.deviations import add_deviations
+from harness.failures.explaining.deviations import add_own_lines, compare_learning
 from harness.failures.explaining.differences import describe_differences
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.explain import MAX_LINES, Progress
@@ -35,21 +35,21 @@ from harness.failures.explaining.links import examine_links
 from harness.failures.explaining.proof import add_proof, add_states, add_triggers
 from harness.failures.explaining.replacements import add_outdated_replacement, add_unsynced_replacement
 from harness.failures.explaining.replayer import Replayer, is_exact
-from harness.failures.explaining.replies import has_sent_result, reply_clues, who_answered, with_replies
+from harness.failures.explaining.replies import has_sent_result, who_answered, with_real_senders, with_replies
 from harness.failures.explaining.restarts import add_restarts
 from harness.failures.explaining.role_names import with_role_names
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.selection import SHOWN_WEIGHT, Selection, select
 from harness.failures.explaining.side_by_side import Drawn, SideBySide
 from harness.failures.explaining.sources import find_sources
-from harness.failures.explaining.stacks import Taken, take_stacks, without_shared_stacks
+from harness.failures.explaining.stacks import Taken, other_sends, take_stacks, without_transport
 from harness.failures.explaining.stuck import examine_outage
 from harness.failures.explaining.subject import Subject, subject_of, with_blamed_calls
+from harness.failures.explaining.through_log import follow_through_log
 from harness.failures.explaining.trail import follow_values
 from harness.failures.explaining.trials import passes_without, tested
 from harness.failures.explaining.undone_changes import add_undone_change
 from harness.failures.explaining.unusual_disk import describe_unusual_disk
-from harness.failures.explaining.value_lines import value_lines
 from harness.failures.explaining.waiting import add_waiting
 from harness.failures.explaining.walk import walk
 from harness.failures.reproducing.backend_choice import deterministic_backend
@@ -179,7 +179,8 @@ def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, not
                 evidence = read_evidence(again, subject)
     subject = with_replies(Scene(subject, evidence))
     scene = Scene(subject, evidence)
-    roots = _roots(scene, notes)
+    in_log = compare_learning(scene) if subject.violation.rule == STATES_DIFFER else follow_through_log(scene)
+    roots = _roots(scene, notes, in_log)
     clues = walk(scene, roots)
     weighted = suspects(subject, clues, [*roots.states, *roots.absences])
     if not roots.has_mechanism or subject.plan.reproducer is not None:
@@ -189,16 +190,17 @@ def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, not
     roots.summary[:0] = describe_aimed_calls(subject, weighted, partial(passes_without, subject, replayer))
     for sentence in describe_unusual_disk(subject, weighted, replayer):
         roots.summary.insert(MAX_SUMMARY - 1, sentence)
-    clues = _heaviest([*clues, *reply_clues(scene), *value_lines(scene, roots)])
+    clues = _heaviest([*in_log.lines, *clues])
     clues = without_harmless_restarts(clues, weighted) + FaultLines(subject).clues(weighted)
     if subject.is_crash and subject.nodes and len(evidence.starts(subject.nodes[0])) > 1:
         _keep_disk(subject.nodes[0], replay, run, roots)
-    taken = take_stacks(subject, evidence, _select(clues, roots).shown, replay, replayer)
+    chosen = _select(clues, roots).shown
+    taken = take_stacks(subject, evidence, chosen, replay, replayer, other_sends(scene, chosen))
     roots.notes += dict.fromkeys(taken.problems)
     waiting = Clues()
     add_waiting(subject, evidence, taken.stacks, waiting)
     selection = _select([*clues, *waiting.lines], roots)
-    shown = without_shared_stacks([taken.attach(clue) for clue in selection.shown], scene.payloads)
+    shown = without_transport([taken.attach(clue) for clue in selection.shown], taken, scene.payloads)
     selection = Selection(shown, selection.more)
     events = [clue.event for clue in (*selection.shown, *selection.more)]
     sources = find_sources(replayer.plan, events, chain.from_iterable(taken.stacks.values()), roots.notes)
@@ -254,20 +256,25 @@ def read_evidence(replay: Path, subject: Subject) -> Evidence:
     return Evidence(read_observations(replay), subject.zero_ns, subject.until_ns)
 
 
-def _roots(scene: Scene, notes: list[str]) -> Clues:
+def _roots(scene: Scene, notes: list[str], in_log: Clues) -> Clues:
     subject = scene.subject
-    roots = Clues(notes=list(notes))
+    roots = Clues(absences=list(in_log.absences), notes=list(notes))
     add_proof(subject, roots)
     roots.summary += _reason_of_model(subject)
     if subject.differences or subject.violation.rule == STATES_DIFFER:
-        roots.summary += describe_differences(subject.differences)
+        if subject.differences or not in_log.has_mechanism:
+            roots.summary += describe_differences(subject.differences)
         examine_links(scene, subject.until_ns, roots)
     if subject.has_only_digests:
-        add_deviations(scene, roots)
+        add_own_lines(scene, roots)
+    if subject.has_only_digests and not in_log.has_mechanism:
         add_restarts(scene, roots)
     add_undone_change(scene, roots)
-    is_lost = not roots.has_mechanism and follow_values(scene, roots)
-    follow_blamed_calls(scene, roots)
+    roots.has_mechanism |= in_log.has_mechanism
+    roots.knows_copies |= in_log.knows_copies
+    is_lost = not (roots.has_mechanism or in_log.knows_copies) and follow_values(scene, roots)
+    if not in_log.has_mechanism:
+        follow_blamed_calls(scene, roots)
     if not is_lost and not roots.has_mechanism:  # otherwise it does not matter how the answer came about
         add_states(subject, roots)
         add_triggers(scene, roots)
@@ -281,6 +288,8 @@ def _roots(scene: Scene, notes: list[str]) -> Clues:
     if subject.is_outage:
         examine_outage(scene, roots)
         examine_links(scene, subject.stuck_ns, roots)
+    position = 0 if in_log.knows_copies or subject.violation.rule == STATES_DIFFER else len(roots.summary)
+    roots.summary[position:position] = in_log.summary
     return roots
 
 
@@ -318,7 +327,7 @@ def _select(clues: list[Clue], roots: Clues) -> Selection:
 
 
 def _assemble(subject: Subject, roots: Clues, selection: Selection, replayer: Replayer, *, exact: bool) -> Explanation:
-    headline = without_faults(subject.violation.sentence)
+    headline = with_real_senders(without_faults(subject.violation.sentence), subject)
     if roots.knows_copies:
         headline = headline.replace(MAY_BE_LOST, "")
     if has_sent_result(subject):

@@ -33,6 +33,8 @@ class Clue(NamedTuple):
     """The walk goes on from this fact. Of several clues about it, the heaviest is shown."""
     likeness: Hashable = None
     """Clues with the same likeness make one line. By default, those with the same text do."""
+    printed_at: int | None = None
+    """For a log line whose stack is wanted: the number of the observation of its write."""
 
     @property
     def identity(self) -> Hashable:
@@ -43,6 +45,8 @@ class Clue(NamedTuple):
     @property
     def stack_at(self) -> int | None:
         """The number of the observation at which a replay can take this line's stack."""
+        if self.printed_at is not None:
+            return self.printed_at
         about = self.about
         has_stack = isinstance(about, Observation) and about.has_stack and about.node == self.event.node
         return about.number if isinstance(about, Observation) and has_stack else None

@@ -52,11 +52,11 @@ def _differing_reads(ops: Sequence[Op], until_ns: int) -> list[Op]:
 
 def _difference(reads: list[Op], writes: Mapping[str, Op]) -> Difference:
     def written_ns(read: Op) -> int:
-        write = writes.get(read.result) if isinstance(read.result, str) else None
+        write = writes.get(str(read.result))
         return write.start_ns if write else -1
 
     oldest = min(reads, key=written_ns)
-    returned = [read.result for read in reads]
+    returned = [str(read.result) for read in reads]
     later = [
         (op.start_ns, value)
         for value, op in writes.items()

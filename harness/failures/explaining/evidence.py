@@ -16,6 +16,7 @@ from harness.record.observations import (
     Lifecycle,
     Message,
     Observed,
+    Print,
     Receipt,
     Secrets,
     SyncEnd,
@@ -46,6 +47,7 @@ class Evidence:
         self.messages: deque[Message] = deque(maxlen=MAX_RECENT)
         self.file_calls: deque[FileCall] = deque(maxlen=MAX_RECENT)
         self.receipts: deque[Receipt] = deque(maxlen=MAX_RECENT)
+        self.prints: deque[Print] = deque(maxlen=MAX_RECENT)
         self.carrying: list[Message] = []
         """The first messages that contain a followed value."""
         self.copy_changes: deque[tuple[CopyChange, FileCall | None]] = deque(maxlen=MAX_SPECIAL)
@@ -92,12 +94,10 @@ class Evidence:
                 self._add_message(observation)
             case Receipt():
                 self.receipts.append(observation)
+            case Print():
+                self.prints.append(observation)
             case FileCall():
-                self.file_calls.append(observation)
-                self._count_content(observation)
-                self._last_call[observation.node] = observation
-                if observation.operation == "sync":
-                    self._syncs[observation.number] = observation
+                self._add_file_call(observation)
             case CopyChange():
                 call = self._last_call.get(observation.node)
                 self.copy_changes.append((observation, call if call and call.number == observation.cause else None))
@@ -113,6 +113,13 @@ class Evidence:
                 self._failed_syncs.append(observation)
             case Waits():
                 self.waits.append(observation)
+
+    def _add_file_call(self, call: FileCall) -> None:
+        self.file_calls.append(call)
+        self._count_content(call)
+        self._last_call[call.node] = call
+        if call.operation == "sync":
+            self._syncs[call.number] = call
 
     def _add_message(self, message: Message) -> None:
         if message.connection and not self._reassemble(message):

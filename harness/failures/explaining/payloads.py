@@ -76,7 +76,7 @@ class Payloads:
         if isinstance(payload, Message) and len(calls := self._evidence.calls_in(payload)) > 1:
             return "; ".join(self._call_text(payload, call, limit // len(calls)) for call in calls)
         if heading is not None:
-            body = self._rendered(payload, limit) or (payload.content and self._render([payload.content], limit))
+            body = self._rendered(payload, limit) or (payload.content and self.render([payload.content], limit))
             return self._evidence.mask.text(f"{heading} {body or ''}".strip())
         if text := self._rendered(payload, limit):
             return text
@@ -91,7 +91,7 @@ class Payloads:
 
     def _call_text(self, send: Message, call: Call, limit: int) -> str:
         """A secret may lie across two bodies, so only a send without any is shown in parts."""
-        body = self._render(decode(call.body) or [call.body], limit) if call.body and self.is_plain(send) else ""
+        body = self.render(decode(call.body) or [call.body], limit) if call.body and self.is_plain(send) else ""
         return self._evidence.mask.text(f"{call.heading} {body}".strip())
 
     def message_text(self, send: Message, heading: str, part: list[Any] | None, limit: int) -> str:
@@ -100,11 +100,11 @@ class Payloads:
         ``heading``: that of its HTTP message, which may have been sent before the body.
         """
         if part is not None and self.is_plain(send):
-            body = self._render(part, limit)
+            body = self.render(part, limit)
         elif len(self._evidence.calls_in(send)) > 1:  # the other bodies belong to other headings
             body = ""
         elif heading:
-            body = self._rendered(send, limit) or (self._render([send.content], limit) if send.content else "")
+            body = self._rendered(send, limit) or (self.render([send.content], limit) if send.content else "")
         else:
             ending = "…" if send.size > QUOTED_BYTES else ""
             body = self.readable(send, limit) or escaped(send.preview[:QUOTED_BYTES]) + ending
@@ -118,12 +118,12 @@ class Payloads:
         values = self.decoded(payload)
         if values is None:
             return ""
-        text = self._render(values, limit)
+        text = self.render(values, limit)
         # Bytes of a secret that were read as numbers can no longer be recognized.
         has_secret = self._evidence.mask.data(payload.content) != payload.content
         return "" if has_secret and not PLACEHOLDER.search(text) else text
 
-    def _render(self, values: list[Any], limit: int) -> str:
+    def render(self, values: list[Any], limit: int) -> str:
         return render(values, self._evidence.mask, limit, self._wanted)
 
     def is_public(self, word: str) -> bool:

@@ -5,6 +5,7 @@ A client may follow a redirect, or try the next node. The reply is the last mess
 
 import copy
 import dataclasses
+import re
 from typing import Any
 
 from msgspec.structs import replace
@@ -86,6 +87,15 @@ def who_answered(subject: Subject) -> str:
     return "" if is_named_in_headline else f"{op.node} answered that {name}."
 
 
+def with_real_senders(headline: str, subject: Subject) -> str:
+    """The checker has written "n1 acknowledged `…`" of the node for which the client was made."""
+    for op in subject.operations:
+        if reply := subject.replies.get((op.process, op.seq)):
+            claim = rf"\b{re.escape(reply.asked)}(?= (?:acknowledged|answered) `{re.escape(str(op))}`)"
+            headline = re.sub(claim, reply.message.node, headline)
+    return headline
+
+
 def has_sent_result(subject: Subject) -> bool:
     """Whether the node's reply holds the wrong result, so that the client has not made it up."""
     op = subject.answer
@@ -102,15 +112,10 @@ def _holds(value: Any, result: Any) -> bool:
     return isinstance(value, dict) and any(_holds(field, result) for field in value.values())
 
 
-def reply_clues(scene: Scene) -> list[Clue]:
-    """The wrong result as it was sent, and the acknowledgement of a change that is missing. Their stacks say by whom."""
-    subject = scene.subject
-    if subject.is_crash or subject.is_outage:
+def reply_clue(scene: Scene, op: Op | None) -> list[Clue]:
+    """The call's reply as it was sent, if it is known. Its stack says by which code."""
+    reply = scene.subject.replies.get((op.process, op.seq)) if op else None
+    if op is None or reply is None:
         return []
-    missing = [write for value, write in subject.values.items() if value != subject.older_value]
-    clues = []
-    for op in filter(None, (subject.answer, *missing[:1])):
-        if reply := subject.replies.get((op.process, op.seq)):
-            clue = scene.clue(CERTAIN, reply.message, f", in reply to the {operation_name(op.f)}")
-            clues.append(clue._replace(event=replace(clue.event, is_key=True)))
-    return clues
+    clue = scene.clue(CERTAIN, reply.message, f", in reply to the {operation_name(op.f)}")
+    return [clue._replace(event=replace(clue.event, is_key=True))]

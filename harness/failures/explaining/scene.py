@@ -1,13 +1,16 @@
 """The violation and its observed replay, indexed for the questions that the walk asks."""
 
+from bisect import bisect_left
+
 from harness.failures.explaining import phrasing
 from harness.failures.explaining.clues import Clue, Fact
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.file_history import FileHistory
+from harness.failures.explaining.learning import Learning
 from harness.failures.explaining.logs import Logs
 from harness.failures.explaining.payloads import Payloads
 from harness.failures.explaining.subject import Subject
-from harness.failures.explaining.traffic import Traffic
+from harness.failures.explaining.traffic import LOG_PRECISION_NS, Traffic
 from harness.record.explanation import Event
 from harness.record.log_lines import LogLine
 from harness.record.observations import FailedCall, FileCall, FileCorrupted, FileUndone, Lifecycle, Message
@@ -17,9 +20,11 @@ class Scene:
     def __init__(self, subject: Subject, evidence: Evidence) -> None:
         self.subject = subject
         self.evidence = evidence
-        self.payloads = Payloads(evidence, tuple(subject.values | subject.blamed_values))
+        keys = [subject.answer.key] if subject.answer and subject.answer.key else []
+        self.payloads = Payloads(evidence, tuple(subject.values | subject.blamed_values) or keys)
         self.traffic = Traffic(evidence, subject.run.faults, subject.run.nodes)
         self.logs = Logs(subject)
+        self.learning = Learning(subject)
         self._histories: dict[str, FileHistory] = {}
 
     def files(self, node: str) -> FileHistory:
@@ -37,6 +42,15 @@ class Scene:
         """When the incarnation of that time ends, at the latest with the failure."""
         ends_ns = (end.time_ns for end in self.evidence.ends(node) if end.time_ns >= time_ns)
         return next(ends_ns, self.subject.until_ns)
+
+    def with_stack(self, weight: float, line: LogLine) -> Clue:
+        """The clue for a log line, with the stack that has printed it."""
+        prints = self.evidence.prints
+        position = bisect_left(prints, line.time_ns - LOG_PRECISION_NS, key=lambda one: one.time_ns)
+        write = prints[position] if position < len(prints) else None
+        if write is None or write.node != line.node or write.time_ns > line.time_ns + LOG_PRECISION_NS:
+            return self.clue(weight, line)
+        return self.clue(weight, line)._replace(printed_at=write.number)
 
     def clue(self, weight: float, fact: Fact, remark: str = "") -> Clue:
         """The usual line for a fact. ``remark`` is for a message or a file operation."""

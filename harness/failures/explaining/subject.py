@@ -38,7 +38,15 @@ LEAD_NS = SECOND // 2
 _LOSES_NOTHING = (Kind.TWICE, Kind.RACE, Kind.REUSED_ID)
 """After these mistakes, no disk has lost a value that could be followed."""
 _WORD = re.compile(r"[A-Za-z]+\d+")
+_LONG_NUMBER = re.compile(r"\d{7,}")
+_HYPHENATED = re.compile(r"[\w-]+", re.ASCII)
 _UNIQUE_ARGUMENT = re.compile(r"[A-Za-z][A-Za-z_-]*\d+")
+
+
+def words_in(text: str) -> list[str]:
+    """Both ``item-2`` and the parts of ``k1-v2``."""
+    words = _HYPHENATED.findall(text)
+    return [*words, *(part for word in words if "-" in word for part in word.split("-"))]
 
 
 class Reply(NamedTuple):
@@ -134,6 +142,14 @@ class Subject:
     def writes(self) -> dict[str, Op]:
         """Each unique value -> the operation that wrote it."""
         return {value: op for op in reversed(self.run.history) for value in _written_values(op)}
+
+    @cached_property
+    def _load_words(self) -> set[str]:
+        return {*self.writes, *(op.key for op in self.run.history)}
+
+    def load_words_in(self, text: str) -> set[str]:
+        """The keys and the unique values that clients have sent."""
+        return self._load_words.intersection(words_in(text))
 
     @property
     def mistake(self) -> str:
@@ -318,15 +334,23 @@ def _written_values(op: Op) -> list[str]:
 def _written_value(op: Op) -> str:
     """The unique value that the operation writes, or ""."""
     argument = op.value[-1] if op.f == "cas" and isinstance(op.value, list | tuple) else op.value
-    return argument if isinstance(argument, str) and _WORD.fullmatch(argument) else ""
+    text = _as_text(argument)
+    return text if _WORD.fullmatch(text) or (op.f in ("write", "cas") and _LONG_NUMBER.fullmatch(text)) else ""
 
 
 def _observed_value(op: Op) -> str:
     """The value that a read has returned, or that a cas has found in place of the expected one."""
     found = op.result[-1] if op.f == "cas" and isinstance(op.result, list | tuple) and op.result else op.result
-    return found if isinstance(found, str) and op.f != "write" else ""
+    return _as_text(found) if op.f != "write" else ""
 
 
 def _expected_value(op: Op) -> str:
     expected = op.value[0] if op.f == "cas" and isinstance(op.value, list | tuple) else ""
-    return expected if isinstance(expected, str) else ""
+    return _as_text(expected)
+
+
+def _as_text(value: object) -> str:
+    """The load of a ``Consensus`` writes long numbers. A short one could be anything."""
+    if type(value) is int and _LONG_NUMBER.fullmatch(str(value)):
+        return str(value)
+    return value if isinstance(value, str) else ""

@@ -54,6 +54,14 @@ def follow_values(scene: Scene, clues: Clues) -> bool:
     return is_lost
 
 
+def has_lost_copy(scene: Scene, *, by_fault: bool = False) -> bool:
+    """Whether a followed value has gone from a disk, other than by a later write."""
+    if by_fault:
+        return any(change.state is Copy.ABSENT and call is None for change, call in scene.evidence.copy_changes)
+    trails = (Trail(value, write, scene, Clues()) for value, write in scene.subject.values.items())
+    return any(trail.was_destroyed(node) for trail in trails for node in scene.subject.run.nodes)
+
+
 class Trail:
     def __init__(self, value: str, write: Op, scene: Scene, clues: Clues) -> None:
         self._value = value
@@ -65,7 +73,7 @@ class Trail:
         self._changes = [change for change in scene.evidence.copy_changes if change[0].value == value]
         history = scene.subject.run.history
         swaps = (op for op in history if op.f == "cas" and isinstance(op.value, list | tuple))
-        self._quoted_ns = min((op.start_ns for op in swaps if value in op.value[:1]), default=math.inf)
+        self._quoted_ns = min((op.start_ns for op in swaps if value in map(str, op.value[:1])), default=math.inf)
         """From this time on, another request contains the value too."""
         later = (op for op in scene.subject.writes.values() if op.key == write.key and op.time_ns > write.start_ns)
         replacing = [op for op in later if op is not write and op.f in ("write", "cas")]
@@ -104,7 +112,7 @@ class Trail:
         """Whether the wrong answer lists the value, and no disk has lost it. Its syncs then explain nothing."""
         answer = self._subject.answer
         is_listed = answer is not None and isinstance(answer.result, list | tuple) and self._value in answer.result
-        return is_listed and not any(map(self._was_destroyed, self._holders()))
+        return is_listed and not any(map(self.was_destroyed, self._holders()))
 
     def is_lost_everywhere(self) -> bool:
         holders = self._holders()
@@ -143,7 +151,7 @@ class Trail:
     def _follow_restarts(self, node: str) -> None:
         """A node that had stored the value has had to recover it at each start since."""
         stored_ns = min((change.time_ns for change, _ in self._changes if change.node == node), default=math.inf)
-        if self._was_destroyed(node):
+        if self.was_destroyed(node):
             return
         starts = [start for start in self._scene.evidence.starts(node) if start.time_ns > stored_ns]
         self._clues.lines += [self._scene.clue(STRONG, start) for start in (*starts[:1], *starts[-1:])]
@@ -184,14 +192,14 @@ class Trail:
         # A node that passes a request on does so before anybody has stored it.
         holders = self._holders()
         is_replication = not holders or holders[0] != node
-        is_telling = is_late(first) or self._was_destroyed(node) or holders[1:2] in ([node], [])
+        is_telling = is_late(first) or self.was_destroyed(node) or holders[1:2] in ([node], [])
         self._clues.lines.append(scene.clue(STRONG if is_replication and is_telling else WEAK, first))
         reply = scene.traffic.next_message(first, scene.next_end_ns(node, arrival_ns(first)))
         if reply is None or not is_replication:
             return
         state = self._state_at(node, reply.time_ns)
         if self._changes and state is not Copy.SYNCED:
-            weight = DIRECT if self._was_destroyed(node) else WEAK
+            weight = DIRECT if self.was_destroyed(node) else WEAK
             remark = f", with {self._value} {_STATES[state]}"
             clue = scene.clue(weight, reply, remark)
             self._clues.lines.append(clue._replace(likeness=clue.event.text))
@@ -221,7 +229,7 @@ class Trail:
         is_rightful = call is not None and call.operation != "sync" and self._successor_at(change.time_ns) is not None
         return change.state in (Copy.ABSENT, Copy.FAILED) and not is_rightful
 
-    def _was_destroyed(self, node: str) -> bool:
+    def was_destroyed(self, node: str) -> bool:
         return any(change.node == node and self._is_loss(change, call) for change, call in self._changes)
 
     def _disk_clues(self, node: str) -> Iterator[Clue]:
@@ -229,7 +237,7 @@ class Trail:
         changes = [change for change in self._changes if change[0].node == node]
         if changes:
             is_only_copy = len(self._holders()) == 1
-            yield self._write_clue(changes, STRONG if self._was_destroyed(node) or is_only_copy else POSSIBLE)
+            yield self._write_clue(changes, STRONG if self.was_destroyed(node) or is_only_copy else POSSIBLE)
         losses = [(change, call) for change, call in changes if self._is_loss(change, call)]
         for change, call in (*losses[:1], *losses[1:][-1:]):
             text = _destruction(change, call)

@@ -28,6 +28,7 @@ from harness.record.observations import (
     Lifecycle,
     Message,
     Observation,
+    Print,
     Receipt,
 )
 from harness.redaction.masking import CONTEXT_BYTES
@@ -131,6 +132,11 @@ class Observer:
 
     def ended(self, code: int) -> None:
         self._log.add(self._machine.name, Lifecycle("end", code))
+
+    def printed(self, thread: Thread, data: bytes) -> None:
+        """Several lines in one write come from a buffer, so the thread's stack says nothing about them."""
+        if self._machine.is_node and data.endswith(b"\n") and data.count(b"\n") == 1:
+            self._log.add(self._machine.name, Print(), thread)
 
     def _record_waits(self) -> None:
         number = self._log.add(self._machine.name, waits_of(self._machine, self._last_return_ns))

@@ -52,7 +52,7 @@ def _call(frame: _Frame, process: StoppedProcess, own: OwnCode) -> Call:
     library = INSTALLED_LIBRARY.search(file)
     is_own = own.has_file(file, default=bool(library) or not _STANDARD_LIBRARY.search(file))
     origin = origin_of(is_own, library[1] if library else "")
-    return Call(frame.name, frame.name, file, frame.line, origin, _changed_ns(file, process))
+    return Call(frame.name, frame.name.replace(".<locals>", ""), file, frame.line, origin, _changed_ns(file, process))
 
 
 def _changed_ns(file: str, process: StoppedProcess) -> int | None:

@@ -2,8 +2,7 @@
 
 import pytest
 
-from harness.failures.explaining.clues import Clues
-from harness.failures.explaining.deviations import add_deviations
+from harness.failures.explaining.deviations import add_own_lines, compare_learning
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.subject import subject_of
@@ -24,14 +23,15 @@ def deviations(folder, body, installers):
                 run.log(instance, node, f"applied {instance}: v1")
     run.note(22, "digests", digests={"n1": "a", "n2": "a", "n3": "b"}, errors={}, stable=True, waited_s=5)
     run.results()
-    clues = Clues()
-    add_deviations(Scene(subject_of(folder), Evidence(())), clues)
+    scene = Scene(subject_of(folder), Evidence(()))
+    clues = compare_learning(scene)
+    add_own_lines(scene, clues)
     return clues.summary, {(clue.event.node, clue.event.text) for clue in clues.lines}
 
 
 def test_lines_around_skipped_instances_are_shown(tmp_path):
     summary, lines = deviations(tmp_path, f"{DIGEST}\n    {AGREEMENT}", installers=["n2", "n3"])
-    assert summary == ["Another node has printed the instances 4 to 6, but n3 has not."]
+    assert "n3 had been at instance 3, and went on with instance 7." in summary[0]
     assert lines == {
         ("n3", f"logged `{text}`") for text in ("applied 3: v1", "installed snapshot at 6", "applied 7: v1")
     }

@@ -83,7 +83,7 @@ def test_repeated_value_leads_to_its_instances_and_the_snapshot_between_them(tmp
     explanation = explained(tmp_path, "repeat")
     assert "has 'item-2' twice" in explanation.headline
     assert "n2 answered that show, although the client was made for n1" in explanation.headline
-    assert "item-2 was in the instances 2 " in explanation.summary[-1]
+    assert "item-2 was in the instances 2 " in explanation.summary[0]
     wanted = ["slot 2 holds item-2", "renamed state.new to state", "wrote a checkpoint", "slot 3 holds item-2"]
     assert [text for event in explanation.events for text in wanted if text in event.text] == wanted
     assert {event.node for event in explanation.events if event.lane == "client"} == {"n2"}
@@ -95,3 +95,11 @@ def test_lost_value_leads_to_the_stacks_of_both_replies(tmp_path):
     explanation = explained(tmp_path, "drop")
     assert "lacks 'item-2'" in explanation.headline
     assert senders(explanation) == ["acknowledge", "send_items"]
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not PY_SPY.find(), reason="needs py-spy")
+def test_lines_of_a_repeated_value_have_the_stacks_that_printed_them(tmp_path):
+    events = [event for event in explained(tmp_path, "repeat").events if "holds item-2" in event.text]
+    assert [event.stack[0].function for event in events] == ["apply", "apply"]
+    assert events[0].stack[1].line < events[1].stack[1].line

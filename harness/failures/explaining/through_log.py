@@ -1,0 +1,219 @@
+"""Follows a wrong result through the replicated log: from the blamed call's instances to the node that answered.
+
+That node either had not got so far, or it had, and its state was wrong all the same. Then the state is followed back
+through its jumps, as long as it was wrong before them.
+"""
+
+from harness.checkers.linearizability.specified.diagnosis.mistake import Kind
+from harness.checkers.recording import Op
+from harness.failures.explaining.clues import DIRECT, WEAK, Clues
+from harness.failures.explaining.early_returns import find_early_return
+from harness.failures.explaining.instances import Instances
+from harness.failures.explaining.jump_lines import NEARBY_NS, JumpLines
+from harness.failures.explaining.jumps import Jumps
+from harness.failures.explaining.lag import Lag
+from harness.failures.explaining.learning import Entry
+from harness.failures.explaining.phrasing import operation_event
+from harness.failures.explaining.placing import Placing
+from harness.failures.explaining.replies import reply_clue
+from harness.failures.explaining.scene import Scene
+from harness.failures.explaining.trail import has_lost_copy
+from harness.failures.explaining.value_lines import line_clues, lines_with
+from harness.record.observations import Message
+from harness.text.times import instant
+
+MAX_JUMPS = 2
+
+
+def follow_through_log(scene: Scene) -> Clues:
+    """The walk does not go on from these clues.
+
+    With ``knows_copies``, the disks need not be shown. With ``has_mechanism``, neither do the messages and their timing.
+    """
+    subject = scene.subject
+    is_wrong_result = subject.answer is not None or bool(subject.blamed_values)
+    if not is_wrong_result or subject.is_crash or subject.is_outage:
+        return Clues()
+    if subject.endangered:
+        return Clues(reply_clue(scene, subject.answer) + reply_clue(scene, next(iter(subject.values.values()))))
+    placing = Placing(scene)
+    return find_early_return(scene, placing) or _Follower(scene, placing).follow()
+
+
+def _followed(scene: Scene, placing: Placing) -> Instances:
+    """The checker blames a call by the results alone, so a call that the log shows to be mishandled comes first."""
+    subject = scene.subject
+    values = subject.blamed_values or subject.values
+    ops = [*values.values(), *subject.blamed, *filter(None, [subject.answer])]
+    candidates = [Instances(scene, placing, op) for op in ops]
+    blamed = candidates[0]
+    if unlearned := [one for one in candidates if one.early_acknowledgement and not one.firsts]:
+        return unlearned[0]
+    returned = [one for one in candidates if one.value and one.value == subject.older_value]
+    for older in returned:  # it has overwritten the newer value if it was learned again after that
+        if len(older.firsts) > 1 and blamed.firsts and older.firsts[-1].line.time_ns >= blamed.firsts[0].line.time_ns:
+            return older
+    own = candidates[-1]
+    if own.op is subject.answer and len(blamed.firsts) < 2 and own.is_answered_from_memory():
+        return own
+    return blamed
+
+
+class _Follower:
+    def __init__(self, scene: Scene, placing: Placing) -> None:
+        self._scene = scene
+        self._subject = scene.subject
+        self._placing = placing
+        self._instances = _followed(scene, placing)
+        self._jumps = Jumps(scene)
+        self._clues = Clues()
+        answer = scene.subject.answer
+        reply = scene.subject.replies.get((answer.process, answer.seq)) if answer else None
+        self._answered_ns = answer.time_ns if answer else scene.subject.until_ns
+        if reply:
+            self._answered_ns = reply.message.time_ns
+
+    def follow(self) -> Clues:
+        scene = self._scene
+        instances = self._instances
+        answer = self._subject.answer
+        node = answer.node if answer else None
+        if self._is_missing:
+            instances.ignore_repeats()
+        self._add_instances(node)
+        is_unlearned = bool(instances.early_acknowledgement) and not instances.firsts
+        if instances.value:
+            steps = scene.learning.step_lines if instances.firsts or is_unlearned else set()
+            lines = [line for line in lines_with(scene, instances.value) if line not in steps]
+            self._clues.lines += line_clues(scene, lines, node)
+        if instances.early_acknowledgement or (instances.op in self._subject.values.values() and not instances.firsts):
+            self._clues.lines += reply_clue(scene, instances.op)
+        self._clues.lines += reply_clue(scene, answer)
+        if is_unlearned:
+            self._clues.knows_copies = self._clues.has_mechanism = not has_lost_copy(scene, by_fault=True)
+        elif answer and node:
+            self._follow_answer(answer, node)
+        if self._clues.knows_copies and instances.op not in self._subject.operations:
+            self._clues.add(DIRECT, operation_event(instances.op))
+        return self._clues
+
+    @property
+    def _is_missing(self) -> bool:
+        """Whether the wrong result lacks the call, so that it is harmless if the call was in several instances."""
+        subject = self._subject
+        if self._instances.op is subject.answer:
+            return False
+        if subject.mistake:
+            return subject.mistake in (Kind.LOST, Kind.STALE)
+        return subject.answer is not None and self._instances.value != subject.older_value
+
+    def _add_instances(self, node: str | None) -> None:
+        instances = self._instances
+        self._clues.lines += instances.clues(node, self._answered_ns)
+        if node and instances.op is self._subject.answer and instances.is_answered_from_memory():
+            self._say(
+                instances.sentence(), instances.about_attempts(), f"{node} answered a retry that came after that."
+            )
+            self._clues.lines += instances.request_clues(node, self._answered_ns)
+        elif len(instances.firsts) > 1:
+            self._say(instances.sentence(), instances.about_attempts())
+            self._clues.lines += instances.repeat_clues()
+        else:
+            self._say(instances.sentence())
+
+    def _say(self, *sentences: str) -> None:
+        if any(sentences):
+            self._clues.summary.append(" ".join(filter(None, sentences)))
+
+    def _follow_answer(self, answer: Op, node: str) -> None:
+        scene = self._scene
+        instances = self._instances
+        lag = Lag(scene, self._jumps, answer, self._answered_ns)
+        is_repeat = self._subject.mistake == Kind.TWICE or instances.value == self._subject.older_value
+        due = instances.firsts[0] if instances.firsts else lag.furthest()
+        jumps = self._follow_state(node, self._answered_ns)
+        is_disk_involved = not is_repeat and any(jump.may_have_lost(instances.value) for jump in jumps)
+        self._clues.knows_copies = bool(instances.firsts) and not (is_disk_involved and has_lost_copy(scene))
+        if due and not is_repeat and lag.is_behind(due):
+            other = "" if instances.firsts else f"{due.line.node} had learned instance {due.instance} before that call."
+            self._say(other, lag.sentence(instances.next_at(node, self._answered_ns)))
+            self._clues.lines += [*lag.clues(), *instances.vote_clues(node, self._answered_ns)]
+        elif self._clues.knows_copies and self._subject.mistake != Kind.RACE:
+            self._clues.has_mechanism = bool(jumps or instances.at(node, self._answered_ns))
+
+    def _follow_state(self, node: str, until_ns: int) -> list[JumpLines]:
+        """Describe the jumps that the node's state has gone through since the call."""
+        instances = self._instances
+        first = instances.firsts[0] if instances.firsts else None
+        since_ns = first.line.time_ns if first else instances.op.start_ns
+        found: list[JumpLines] = []
+        while len(found) < MAX_JUMPS:
+            jumps = self._jumps.of(node, since_ns, until_ns)
+            if not jumps:
+                self._add_undisturbed(node, since_ns, until_ns)
+                found += self._earlier_suspect(node, since_ns)
+                break
+            found.append(JumpLines(self._scene, jumps[-1]))
+            if (source := self._source_of_flaw(found[-1])) is None:
+                break
+            node, until_ns = source
+        self._describe(found[::-1], first)
+        return found
+
+    def _describe(self, jumps: list[JumpLines], first: Entry | None) -> None:
+        """The earliest is the likeliest to have spoiled the state, and the later ones to have passed it on."""
+        value = self._instances.value
+        suspect = next((one for one in jumps if one.audit.contradictions), None)
+        jumps = [one for one in jumps if one.is_telling(value)]
+        for lines in jumps:
+            self._say(lines.sentence(value, first))
+            if lines is (suspect or jumps[0]):
+                self._clues.lines += lines.clues(value, first)
+            else:
+                self._clues.lines += [clue._replace(weight=WEAK) for clue in lines.clues(value, first)]
+
+    def _earlier_suspect(self, node: str, until_ns: int) -> list[JumpLines]:
+        """Without a unique value, the blamed call is a guess, and the state may have been wrong before it."""
+        earlier = [JumpLines(self._scene, jump) for jump in self._jumps.of(node, 0, until_ns)[-MAX_JUMPS:]]
+        instances = self._instances
+        is_certain = len(instances.firsts) > 1 or (instances.value and instances.op is not self._subject.answer)
+        is_guess = bool(self._scene.learning.learned) and not is_certain
+        return [one for one in earlier if one.audit.contradictions or is_guess][-1:]
+
+    def _source_of_flaw(self, lines: JumpLines) -> tuple[str, int] | None:
+        """Whose state at which time the jump has copied, unless the copy was still right."""
+        jump = lines.jump
+        instances = self._instances
+        if not instances.firsts or not jump.covers(instances.firsts[-1]):
+            return None
+        if len(instances.firsts) == 1 and instances.value and lines.audit.count(instances.value) == 1:
+            return None
+        if jump.original:
+            return jump.original.node, jump.original.time_ns
+        return (jump.cause.node, jump.cause.time_ns) if isinstance(jump.cause, Message) else None
+
+    def _add_undisturbed(self, node: str, since_ns: int, until_ns: int) -> None:
+        """The node has learned the call itself. Its own snapshots between two instances may have dropped something."""
+        scene = self._scene
+        learned = self._instances.at(node, until_ns)
+        if not learned:
+            return
+        what = "it" if len(learned) == 1 else "each of them"
+        period = f"from {instant(since_ns)} to {instant(until_ns)}"
+        self._say(f"{node} learned {what} itself, and neither restarted nor installed a snapshot {period}.")
+        self._clues.lines += [scene.with_stack(DIRECT, entry.line) for entry in (learned[0], learned[-1])]
+        if self._is_missing:
+            self._clues.lines += self._instances.previous_of_client(learned[0])
+            self._add_last_of_key(node, learned[0], until_ns)
+        for snapshot in self._jumps.snapshots.of(node, learned[0].line.time_ns, learned[-1].line.time_ns)[-1:]:
+            self._clues.lines.append(scene.clue(DIRECT, snapshot.rename or snapshot.writes[0]))
+            later = scene.logs.between(node, snapshot.time_ns, snapshot.time_ns + NEARBY_NS)
+            reports = [line for line in later if not scene.logs.quotes_load(line)]
+            self._clues.lines += [scene.clue(DIRECT, line) for line in reports[:1]]
+
+    def _add_last_of_key(self, node: str, own: Entry, until_ns: int) -> None:
+        """A later instance may have undone the call."""
+        learned = self._scene.learning.learned
+        later = (one for one in learned if one.line.node == node and own.line.time_ns < one.line.time_ns <= until_ns)
+        of_key = [one for one in later if self._instances.op.key in self._subject.load_words_in(one.value)]
+        self._clues.lines += [self._scene.clue(DIRECT, one.line) for one in of_key[-1:]]
