@@ -12,7 +12,8 @@ from harness.checkers.blackbox.runtime_errors import starts_report
 from harness.plugins.registry import plugin_of
 from harness.record import assertions
 from harness.record.line_matches import allowing_padding
-from harness.record.log_lines import ABRIDGED, LOAD_BEGINS, STAMP, searchable_lines
+from harness.record.log_format import ABRIDGED, LOAD_BEGINS, STAMP
+from harness.record.log_lines import searchable_lines
 from harness.record.pattern_search import first_match
 from harness.systems.loading.declared import declared_by
 from harness.systems.system import System

@@ -1,6 +1,6 @@
 """Capture a tested program's output line by line, with timestamps, in a file of bounded size.
 
-``harness/record/log_lines.py`` defines the format. If a line grows too large, a marker replaces its middle. If a log does,
+``harness/record/log_format.py`` defines the format. If a line grows too large, a marker replaces its middle. If a log does,
 its middle keeps only the lines that ``needed_lines.py`` chooses.
 
 Standard output is a terminal, because C, Python, Perl and Ruby otherwise buffer it in blocks, and a kill loses the last
@@ -24,7 +24,7 @@ from pathlib import Path
 from harness.backends.needed_lines import NeededLines
 from harness.backends.output_limit import IN_REAL_TIME, OutputLimit
 from harness.record.line_authors import UNKNOWN, note_author, read_authors, write_authors
-from harness.record.log_lines import (
+from harness.record.log_format import (
     ABRIDGED,
     LEFT_OUT,
     LOAD_BEGINS,
@@ -44,7 +44,7 @@ FIRST_BYTES = 8 << 20
 LAST_BYTES = 8 << 20
 """How much of the end of a log is kept, at least."""
 MIDDLE_BYTES = 128 << 20
-"""How much of the middle of a log is kept, at most. The checks hold all of it in memory."""
+"""How much of the middle of a log is kept, at most. The checks hold its matching lines in memory."""
 CHUNK_BYTES = 1 << 20
 LATE_NEWLINE_NS = 10_000_000
 """If a line's newline comes this much later than its text, the line has the time of its text."""

@@ -26,7 +26,7 @@ def command(run: Path, since: int | None, until: int | None, who: str | None, sl
     """Print the operations, faults and log lines of a run (default: store/latest), ordered by time."""
     from harness.checkers.agreed_log import brief
     from harness.checkers.model import shown
-    from harness.record.log_lines import LONGEST_LINE
+    from harness.record.log_format import LONGEST_LINE
     from harness.record.merged import load_began_ns, merged
     from harness.record.results import read_results
     from harness.record.rows import RecordedRun

@@ -324,8 +324,8 @@ def _crash(violation: Violation, logs: Logs | None) -> Symptom:
     return _spelled(violation, CRASH, spelling, former_crash(quote, log))
 
 
-def _log_with(quote: str, logs: Logs, nodes: Sequence[str]) -> list[str]:
+def _log_with(quote: str, logs: Logs, nodes: Sequence[str]) -> Sequence[str]:
     for file in logs.files:
-        if file.node in nodes and quote.removesuffix("…") in file.text:
-            return [line.text for line in file.lines]
+        if file.node in nodes and file.contains(quote.removesuffix("…")):
+            return file.texts
     return []

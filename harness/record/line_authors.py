@@ -6,6 +6,8 @@ from that line on, counted from 0. In an older run, a later row may go back, and
 
 import re
 import shutil
+from array import array
+from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -38,12 +40,30 @@ def copy_authors(log: Path, copy: Path) -> None:
 
 def read_authors(log: Path, lines: int) -> list[int]:
     """The process id of each of the log's first ``lines`` lines."""
-    path = _file_for(log)
-    rows = _ROW.findall(path.read_bytes()) if path.is_file() else []
-    pids = [UNKNOWN] * lines
-    end = lines
-    for position, pid in reversed(rows):
-        begin = min(int(position), end)
-        pids[begin:end] = [int(pid)] * (end - begin)
-        end = begin
-    return pids
+    return Authors(log).of_lines(0, lines)
+
+
+class Authors:
+    """The record of one log, as it is now."""
+
+    def __init__(self, log: Path) -> None:
+        path = _file_for(log)
+        self._positions = array("q", [0])
+        self._pids = array("q", [UNKNOWN])
+        for row in _ROW.finditer(path.read_bytes() if path.is_file() else b""):
+            position = int(row[1])
+            while self._positions and self._positions[-1] >= position:
+                self._positions.pop()
+                self._pids.pop()
+            self._positions.append(position)
+            self._pids.append(int(row[2]))
+
+    def of_lines(self, first: int, count: int) -> list[int]:
+        """The process id of each of these lines."""
+        end = first + count
+        rows = slice(bisect_right(self._positions, first) - 1, bisect_left(self._positions, end))
+        ends = [*self._positions[rows][1:], end]
+        pids: list[int] = []
+        for pid, until in zip(self._pids[rows], ends, strict=False):
+            pids += [pid] * (until - first - len(pids))
+        return pids

@@ -3,7 +3,7 @@
 import re
 from functools import lru_cache
 
-from harness.record.pattern_search import all_matches, first_match
+from harness.record.pattern_search import all_matches, first_match, longest_keyword
 
 _ESCAPE_OR_CLASS = re.compile(r"\\.|\[\^?\]?(?:\\.|[^\]])*\]")
 _NAMED_GROUP = re.compile(r"\(\?P<\w+>(?:[^()]|\([^()]*\))*\)")
@@ -73,6 +73,20 @@ def allowing_padding(pattern: re.Pattern[str]) -> re.Pattern[str]:
         return re.compile(_PLACE_FOR_PADDING.sub(widened, pattern.pattern), pattern.flags)
     except re.error:  # a look-behind must have a fixed width
         return pattern
+
+
+@lru_cache(maxsize=64)
+def keywords_of(pattern: re.Pattern[str]) -> tuple[str, str]:
+    """A text that each match contains, and one that each match with more padding does. Either may be empty."""
+    return longest_keyword(pattern), longest_keyword(allowing_padding(pattern))
+
+
+def is_near_miss(pattern: re.Pattern[str], line: str, *, is_matched: bool) -> bool:
+    """Whether the line would have more matches without its NUL bytes, or if the pattern allowed more spaces."""
+    would_match = count_matches(allowing_padding(pattern), line.replace("\0", ""))
+    if not is_matched:
+        return would_match > 0
+    return would_match > 1 and would_match > count_matches(pattern, line)
 
 
 def swallows_another(match: re.Match[str]) -> bool:

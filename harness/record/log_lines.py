@@ -1,47 +1,38 @@
-"""The output of the nodes, as a run stores it in ``logs/<name>.<incarnation>.log``.
+"""Reads the output of the nodes, which ``log_format.py`` defines.
 
-Each line starts with the time in seconds on the run's clock, which is 0 when the load begins:
-``   12.345 became leader``. Lines printed during start-up have negative times and are followed by ``LOAD_BEGINS``. If a
-process ends in the middle of a line, the file ends without a newline. If several of its streams do, ``NO_NEWLINE`` ends
-the others.
+A log is streamed in parts (``log_parts.py``). Only the lines that a pattern matches are kept, and each part is searched
+once for a pattern, however often the log is read while it grows.
 """
 
 import os
 import re
-from collections.abc import Callable, Iterable, Iterator
+from bisect import bisect_right
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
-from functools import cached_property
+from functools import cached_property, partial
+from heapq import nlargest
+from itertools import accumulate, chain, islice, starmap
+from math import inf
 from operator import attrgetter
 from pathlib import Path
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple, TypeVar, overload
 
 import msgspec
 
-from harness.record.line_authors import UNKNOWN, read_authors
-from harness.record.line_matches import allowing_padding, count_matches, matches_from
+from harness.record.line_authors import UNKNOWN
+from harness.record.line_matches import is_near_miss, keywords_of, matches_from
+from harness.record.log_format import ABRIDGED, LOAD_BEGINS, NO_NEWLINE, STAMP, needs_trimming, trimmed
+from harness.record.log_parts import LogPart, ParsedRows, read_parts
 from harness.record.pattern_search import first_match
-from harness.record.printed_text import decoded, searchable, shown, without_unfinished_end
+from harness.record.printed_text import decoded, has_stray_bytes, searchable, shown, without_unfinished_end
 from harness.record.step_fields import StepFields, StepReader
 from harness.record.unmasked_logs import unmasked
-from harness.stored.logs import migrated_start_up
+from harness.stored.logs import Row
 from harness.text.ansi import without_ansi
 
-LOAD_BEGINS = "-- here the load begins --"
-LEFT_OUT = "... lines left out here: the program printed more than can be kept ..."
-"""Any line may be missing there."""
-THINNED = "... from the middle of this log up to here, only the lines that the checks read were kept ..."
-STAMP = re.compile(r"^ *(-?\d+\.\d{3,9}) ", re.MULTILINE)
-LONGEST_WHOLE_LINE = 5 << 20
-"""In bytes. It has room for the largest value that a workload writes."""
-LONGEST_LINE = 1 << 16
-"""How much is kept of each end of a longer line. ``ABRIDGED`` replaces its middle."""
-ABRIDGED = " ... text left out here: the line is longer than can be kept ... "
-NO_NEWLINE = " ... the line ends here without a newline ..."
-_INVISIBLE = "\r\0\ufeff"
-"""At the ends of a line, these are no part of its text."""
-_LINE = re.compile(STAMP.pattern + r"(.*\n?)", re.MULTILINE)
 _FILE_NAME = re.compile(r"(?P<source>.+)\.(?P<incarnation>\d+)\.log")
+_TIME = attrgetter("time_ns")
 
 
 class LogLine(msgspec.Struct, frozen=True, gc=False):
@@ -66,11 +57,8 @@ class LogLine(msgspec.Struct, frozen=True, gc=False):
         return f"{self.node}.{self.process}" if self.process else self.node
 
 
-_Row = tuple[str, str, int]
-"""(stamp, decoded text with its newline, pid). A line that was cut off has no newline."""
 _Hit = tuple[LogLine, re.Match[str]]
 _Item = TypeVar("_Item")
-_Result = TypeVar("_Result")
 
 
 class Printed(NamedTuple):
@@ -83,147 +71,188 @@ class Printed(NamedTuple):
     """In a cut line: the name of the group that may be incomplete."""
 
 
-class _Results(NamedTuple, Generic[_Result]):
-    """What has been derived from the first items of a list that only grows."""
+class _Found:
+    """What one pattern finds in one part."""
 
-    items: int
-    results: list[_Result]
+    def __init__(self, pattern: re.Pattern[str]) -> None:
+        self._pattern = pattern
+        self.hits: list[_Hit] = []
+        self.near_miss: LogLine | None = None
+
+    @cached_property
+    def steps(self) -> list[Printed]:
+        return steps_in(self._pattern, self.hits) if self.hits else []
 
 
-def _up_to_date(
-    known: dict[re.Pattern[str], _Results[_Result]],
-    pattern: re.Pattern[str],
-    items: list[_Item],
-    derive: Callable[[re.Pattern[str], list[_Item]], Iterable[_Result]],
-) -> list[_Result]:
-    done, results = known.get(pattern, (0, []))
-    if done < len(items):
-        results = [*results, *derive(pattern, items[done:])]
-        known[pattern] = _Results(len(items), results)
-    return results
+class _EachRow(Sequence[_Item]):
+    """Something for each line of a log, which is made when it is needed."""
+
+    def __init__(
+        self, parts: Sequence[LogPart], make: Callable[[str, str, int], _Item], count: int | None = None
+    ) -> None:
+        self._parts = parts
+        self._make = make
+        self._starts = list(accumulate((part.line_count for part in parts), initial=0))
+        self._count = self._starts[-1] if count is None else count
+
+    def __len__(self) -> int:
+        return self._count
+
+    def __iter__(self) -> Iterator[_Item]:
+        rows = chain.from_iterable(part.rows() for part in self._parts)
+        return starmap(self._make, islice(rows, self._count))
+
+    @overload
+    def __getitem__(self, index: int) -> _Item: ...
+    @overload
+    def __getitem__(self, index: slice) -> list[_Item]: ...
+    def __getitem__(self, index: int | slice) -> _Item | list[_Item]:
+        positions = range(len(self))
+        if isinstance(index, slice):
+            return [self[position] for position in positions[index]]
+        position = positions[index]
+        number = bisect_right(self._starts, position) - 1
+        return self._make(*self._parts[number].rows()[position - self._starts[number]])
+
+
+def _text(stamp: str, text: str, pid: int) -> str:
+    text = text.removesuffix("\n")
+    return text if text.isascii() else shown(text)
+
+
+def _line(node: str, process: str, incarnation: int, offset_ns: int, stamp: str, text: str, pid: int) -> LogLine:
+    return LogLine(_time_ns(float(stamp), offset_ns), node, _text(stamp, text, pid), incarnation, process, pid)
+
+
+def _time_ns(stamp_s: float, offset_ns: int) -> int:
+    return round(stamp_s * 1e9) + offset_ns
 
 
 class LogFile:
-    """The output of one incarnation of one process. It is parsed only when somebody needs its lines."""
+    """The output of one incarnation of one process."""
 
-    def __init__(self, path: Path, source: str, incarnation: int, offset_ns: int) -> None:
+    def __init__(self, parts: list[LogPart], source: str, incarnation: int, offset_ns: int) -> None:
         self.source = source
         self.node, _, self.process = source.partition(".")
         self.incarnation = incarnation
-        self._path = path
+        self.parts = parts
         self._offset_ns = offset_ns
-        self._known_length = 0
-        self._known_rows: list[_Row] = []
-        """Those in the first ``_known_length`` characters."""
-        self._hits: dict[re.Pattern[str], _Results[_Hit]] = {}
-        self._steps: dict[re.Pattern[str], _Results[Printed]] = {}
-        self._near_misses: dict[re.Pattern[str], LogLine | None] = {}
-        text = decoded(path.read_bytes()).replace("\r\n", "\n")
-        self._decoded = without_ansi(text)
-        self.text = shown(self._decoded)
+        self._line = partial(_line, self.node, self.process, incarnation, offset_ns)
+        self._found: dict[LogPart, dict[re.Pattern[str], _Found]] = {part: {} for part in parts}
 
     def continuing(self, earlier: "LogFile") -> "LogFile":
-        """The file, with all that ``earlier`` has found in it, if it has at most grown by more lines since."""
-        if self._offset_ns != earlier._offset_ns or not self._decoded.startswith(earlier._decoded):
+        """The file, with all that ``earlier`` has found in the parts that they share."""
+        if self._offset_ns != earlier._offset_ns:
             return self
-        added = self._decoded[len(earlier._decoded) :]
-        if not added:
+        if self.parts == earlier.parts:
             return earlier
-        if earlier._decoded.endswith("\n") and LOAD_BEGINS not in added and LEFT_OUT not in self._decoded:
-            self._known_length = len(earlier._decoded)
-            self._known_rows = earlier._printed_rows
-            self._hits = dict(earlier._hits)
-            self._steps = dict(earlier._steps)
+        self._found = {part: earlier._found.get(part, {}) for part in self.parts}
         return self
 
     @cached_property
-    def _printed_rows(self) -> list[_Row]:
-        unread = self._decoded[self._known_length :]
-        stamped: list[tuple[str, str]] = []
-        for part in unread.split(f"\n{LEFT_OUT}\n"):
-            stamped += _LINE.findall(part)
-        if any(mark in unread for mark in (*_INVISIBLE, NO_NEWLINE)):
-            stamped = [(stamp, _trimmed(text)) for stamp, text in stamped]
-        known = len(self._known_rows)
-        pids = read_authors(self._path, known + len(stamped))[known:]
-        return self._known_rows + [(stamp, text, pid) for (stamp, text), pid in zip(stamped, pids, strict=True)]
+    def lines(self) -> Sequence[LogLine]:
+        return _EachRow(self.parts, self._line)
 
     @cached_property
-    def _rows(self) -> list[_Row]:
-        """Without ``LOAD_BEGINS``."""
-        rows = self._printed_rows
-        marker = f"{LOAD_BEGINS}\n"
-        if marker not in self.text:
-            return rows
-        load_begins = next((position for position, (_, text, _) in enumerate(rows) if text == marker), 0)
-        under_load = [row for row in rows[load_begins:] if row[1] != marker]
-        return migrated_start_up(rows[:load_begins]) + under_load
+    def texts(self) -> Sequence[str]:
+        """Those of ``lines``."""
+        return _EachRow(self.parts, _text)
 
-    def _line(self, stamp: str, text: str, pid: int) -> LogLine:
-        time_ns = round(float(stamp) * 1e9) + self._offset_ns
-        return LogLine(time_ns, self.node, shown(text.removesuffix("\n")), self.incarnation, self.process, pid)
+    @property
+    def whole_texts(self) -> Sequence[str]:
+        """Without the last one, if a kill has cut that off."""
+        is_cut = bool(self.texts) and not self.parts[-1].outline.ends_with_newline
+        return _EachRow(self.parts, _text, len(self.texts) - 1) if is_cut else self.texts
 
-    @cached_property
-    def lines(self) -> list[LogLine]:
-        return [self._line(*row) for row in self._rows]
+    def between(self, since_ns: float, until_ns: float) -> Iterator[LogLine]:
+        """Both times are included."""
+        offset_ns = self._offset_ns
+        for part in self.parts:
+            outline = part.outline
+            # The margin covers the rounding of the stamps.
+            if (
+                since_ns - offset_ns <= outline.latest_s * 1e9 + 1
+                and outline.earliest_s * 1e9 - 1 <= until_ns - offset_ns
+            ):
+                rows = (row for row in part.rows() if since_ns <= _time_ns(float(row[0]), offset_ns) <= until_ns)
+                yield from starmap(self._line, rows)
+
+    def positions_near(self, substrings: Collection[str]) -> Iterator[tuple[range, set[str]]]:
+        """Ranges of ``lines`` that contain some of these substrings, each with those that it contains."""
+        start = 0
+        for part in self.parts:
+            text = shown(part.text())
+            if contained := {substring for substring in substrings if substring in text}:
+                yield range(start, start + part.line_count), contained
+            start += part.line_count
+
+    def contains(self, substring: str) -> bool:
+        return any(self.positions_near([substring]))
 
     @property
     def is_truncated(self) -> bool:
         """Whether lines that a check needs may be missing from its middle."""
-        return f"\n{LEFT_OUT}\n" in self.text
+        return any(part.outline.is_truncated for part in self.parts)
 
     @property
     def is_thinned(self) -> bool:
         """Whether its middle has only reports of bugs, assertions, and the matches of the system's patterns."""
-        return f"\n{THINNED}\n" in self.text
+        return any(part.outline.is_thinned for part in self.parts)
 
     def overlong_lines(self, pattern: re.Pattern[str]) -> int:
         """How many lines have lost their middle, and match the pattern without it. ``search`` skips them."""
-        if ABRIDGED not in self.text:
-            return 0
-        ends = (text.replace(ABRIDGED, "") for _, text, _ in self._rows if ABRIDGED in text)
+        rows = (row for part in self.parts if part.outline.has_abridged_lines for row in part.rows())
+        ends = (text.replace(ABRIDGED, "") for _, text, _ in rows if ABRIDGED in text)
         return sum(1 for text in ends if first_match(pattern, text))
 
     def search(self, pattern: re.Pattern[str]) -> Iterator[tuple[LogLine, re.Match[str]]]:
         """The complete lines in which the pattern occurs. The pattern may match the line's trailing newline."""
-        return iter(_up_to_date(self._hits, pattern, self._rows, self._search))
+        return chain.from_iterable(found.hits for found in self._found_by(pattern))
 
-    def steps(self, pattern: re.Pattern[str]) -> list[Printed]:
+    def steps(self, pattern: re.Pattern[str]) -> Iterator[Printed]:
         """Like ``search``, but a line appears once for each of its matches."""
-        return _up_to_date(self._steps, pattern, list(self.search(pattern)), steps_in)
+        return chain.from_iterable(found.steps for found in self._found_by(pattern))
 
-    def _search(self, pattern: re.Pattern[str], rows: list[_Row]) -> Iterator[_Hit]:
-        has_stray_bytes = self.text is not self._decoded
-        for stamp, text, pid in rows:
-            match = first_match(pattern, searchable(text) if has_stray_bytes else text)
-            if match and text[-1:] == "\n" and ABRIDGED not in text:
-                yield self._line(stamp, text, pid), match
+    def near_miss(self, pattern: re.Pattern[str]) -> LogLine | None:
+        """The first line in which spaces or NUL bytes keep the pattern from a match."""
+        return next((found.near_miss for found in self._found_by(pattern) if found.near_miss), None)
+
+    def _found_by(self, pattern: re.Pattern[str]) -> Iterator[_Found]:
+        for part, by_pattern in self._found.items():
+            if pattern not in by_pattern:
+                by_pattern[pattern] = self._search(pattern, part)
+            yield by_pattern[pattern]
+
+    def _search(self, pattern: re.Pattern[str], part: LogPart) -> _Found:
+        """One pass finds the matches and the first near miss."""
+        found = _Found(pattern)
+        whole_text = part.text()
+        exact, tolerant = ("", "") if needs_trimming(whole_text) else keywords_of(pattern)
+        if exact not in whole_text and tolerant not in whole_text:
+            return found
+        is_plain = not has_stray_bytes(whole_text)
+        for stamp, text, pid in part.rows():
+            if (tolerant not in text and exact not in text) or text[-1:] != "\n":
+                continue
+            line = text if is_plain else searchable(text)
+            match = first_match(pattern, line)
+            if match and ABRIDGED not in text:
+                found.hits.append((self._line(stamp, text, pid), match))
+            may_have_more = not match or text.count(tolerant) > 1
+            if may_have_more and found.near_miss is None and is_near_miss(pattern, line, is_matched=bool(match)):
+                found.near_miss = self._line(stamp, text, pid)
+        return found
 
     @cached_property
-    def _cut_rows(self) -> list[_Row]:
-        return [(stamp, text, pid) for stamp, text, pid in self._rows if text[-1:] != "\n" and ABRIDGED not in text]
+    def _cut_rows(self) -> list[Row]:
+        rows = (row for part in self.parts if part.outline.may_have_cut_lines for row in part.rows())
+        return [(stamp, text, pid) for stamp, text, pid in rows if text[-1:] != "\n" and ABRIDGED not in text]
 
     def search_cut(self, pattern: re.Pattern[str]) -> Iterator[tuple[LogLine, re.Match[str]]]:
         """Like ``search``, for the lines without a newline. They are searched as if they had one."""
         for stamp, text, pid in self._cut_rows:
             if match := first_match(pattern, searchable(without_unfinished_end(text) + "\n")):
                 yield self._line(stamp, text, pid), match
-
-    def near_miss(self, pattern: re.Pattern[str]) -> LogLine | None:
-        """The first line in which spaces or NUL bytes keep the pattern from a match."""
-        if pattern not in self._near_misses:
-            self._near_misses[pattern] = next(self._find_near_misses(pattern), None)
-        return self._near_misses[pattern]
-
-    def _find_near_misses(self, pattern: re.Pattern[str]) -> Iterator[LogLine]:
-        tolerant = allowing_padding(pattern)
-        matched = {match.string for _, match in self.search(pattern)}
-        for stamp, text, pid in self._rows:
-            line = searchable(text)
-            would_match = count_matches(tolerant, line.replace("\0", "")) if text[-1:] == "\n" else 0
-            surely_matches = 1 if line in matched else 0
-            if would_match > surely_matches and would_match > count_matches(pattern, line):
-                yield self._line(stamp, text, pid)
 
 
 def steps_in(pattern: re.Pattern[str], hits: Iterable[_Hit]) -> list[Printed]:
@@ -234,37 +263,35 @@ def steps_in(pattern: re.Pattern[str], hits: Iterable[_Hit]) -> list[Printed]:
 def searchable_lines(printed: bytes) -> list[str]:
     """Complete lines that a program has just printed, in the form in which ``LogFile.search`` will see them."""
     text = without_ansi(decoded(printed)).removesuffix("\n")
-    return [searchable(_trimmed(f"{line}\n")) for line in text.split("\n")]
+    return [searchable(trimmed(f"{line}\n")) for line in text.split("\n")]
 
 
-def _trimmed(text: str) -> str:
-    is_whole = text.endswith("\n") and not text.endswith(f"{NO_NEWLINE}\n")
-    line = text.removesuffix("\n").removesuffix(NO_NEWLINE).strip(_INVISIBLE)
-    return f"{line}\n" if is_whole else line
+class _Reader:
+    """Remembers the logs that it has read."""
+
+    def __init__(self) -> None:
+        self._parsed = ParsedRows()
+        self._files: dict[Path, LogFile] = {}
+
+    def read(self, path: Path, source: str, incarnation: int, offset_ns: int) -> LogFile:
+        earlier = self._files.get(path)
+        parts = read_parts(path, earlier.parts if earlier else (), self._parsed)
+        file = LogFile(parts, source, incarnation, offset_ns)
+        self._files[path] = file.continuing(earlier) if earlier else file
+        return self._files[path]
 
 
-_READ_FILES: ContextVar[dict[Path, LogFile] | None] = ContextVar("read_files", default=None)
+_READER: ContextVar[_Reader | None] = ContextVar("log_reader", default=None)
 
 
 @contextmanager
 def reading_logs_once() -> Iterator[None]:
-    """Within this block, ``Logs`` parses and searches only the lines that an earlier ``Logs`` has not."""
-    token = _READ_FILES.set({})
+    """Within this block, ``Logs`` parses and searches only the lines that an earlier ``Logs`` has not. Blocks may nest."""
+    token = _READER.set(_READER.get() or _Reader())
     try:
         yield
     finally:
-        _READ_FILES.reset(token)
-
-
-def _read(path: Path, source: str, incarnation: int, offset_ns: int) -> LogFile:
-    file = LogFile(path, source, incarnation, offset_ns)
-    known = _READ_FILES.get()
-    if known is None:
-        return file
-    if path in known:
-        file = file.continuing(known[path])
-    known[path] = file
-    return file
+        _READER.reset(token)
 
 
 class Logs:
@@ -273,11 +300,35 @@ class Logs:
     def __init__(self, directory: Path, offset_ns: int = 0) -> None:
         named = ((path, _FILE_NAME.fullmatch(path.name)) for path in (directory / "logs").glob("*.log"))
         files = sorted((name["source"], int(name["incarnation"]), unmasked(path)) for path, name in named if name)
-        self.files = [_read(path, source, incarnation, offset_ns) for source, incarnation, path in files]
+        reader = _READER.get() or _Reader()
+        self.files = [reader.read(path, source, incarnation, offset_ns) for source, incarnation, path in files]
 
     @cached_property
     def lines(self) -> list[LogLine]:
-        return sorted((line for file in self.files for line in file.lines), key=attrgetter("time_ns"))
+        """All of them, merged by time. Unlike the other members, this holds the whole logs in memory."""
+        return sorted(self.unsorted(), key=_TIME)
+
+    @property
+    def line_count(self) -> int:
+        return sum(len(file.lines) for file in self.files)
+
+    def unsorted(self) -> Iterator[LogLine]:
+        """File by file. Lines with the same time have the same order as in ``lines``."""
+        return chain.from_iterable(file.lines for file in self.files)
+
+    def between(self, since_ns: float, until_ns: float, source: str | None = None) -> list[LogLine]:
+        """The lines of one source, or of all, merged by time. Both times are included."""
+        files = (file for file in self.files if source in (None, file.source))
+        return sorted((line for file in files for line in file.between(since_ns, until_ns)), key=_TIME)
+
+    def last(
+        self, count: int, sources: Collection[str], since_ns: float = -inf, until_ns: float = inf
+    ) -> list[LogLine]:
+        """The end of what ``between`` gives, for these sources."""
+        files = (file for file in self.files if file.source in sources)
+        lines = (line for file in files for line in file.between(since_ns, until_ns))
+        latest = nlargest(count, ((line.time_ns, position, line) for position, line in enumerate(lines)))
+        return [line for _, _, line in reversed(latest)]
 
     def search(self, pattern: str | re.Pattern[str]) -> list[tuple[LogLine, re.Match[str]]]:
         """The complete lines in which the pattern occurs, with the matches, merged by time."""

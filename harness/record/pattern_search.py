@@ -128,6 +128,16 @@ def _filters(pattern: re.Pattern[Any]) -> _Filters | None:
     return _Filters(keywords, [_Opening(compiled(prefix), compiled(run) if run else None) for prefix, run in ways])
 
 
+def longest_keyword(pattern: re.Pattern[str]) -> str:
+    """An ASCII text that each match contains; empty if none is known."""
+    if pattern.flags & re.IGNORECASE:
+        return ""
+    tree = _parser.parse(pattern.pattern, pattern.flags)
+    literals = (keyword for keyword in _keywords(list(tree), tree.state) if keyword[0][0] is _parser.LITERAL)
+    texts = ("".join(chr(code) for _, code in keyword) for keyword in literals)
+    return max(filter(str.isascii, texts), key=len, default="")
+
+
 def _ungrouped(items: list[_Item]) -> Iterator[_Item]:
     """The items, with each group replaced by its content. A group that changes flags stays."""
     for operator, argument in items:

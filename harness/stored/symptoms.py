@@ -6,7 +6,7 @@ each new symptom carries its former spelling too. Do not improve these rules: th
 
 import itertools
 import re
-from collections.abc import Iterable
+from collections.abc import Sequence
 
 from msgspec.structs import replace
 
@@ -84,9 +84,9 @@ def _without_random_names(message: str) -> str:
     return _WILDCARDS.sub("*", re.sub(r"\w+", replacement, message))
 
 
-def former_crash(quote: str, log: Iterable[str]) -> Spelling:
+def former_crash(quote: str, log: Sequence[str]) -> Spelling:
     """``log``: the lines of the log that has the quote."""
-    before, after = _lines_around(list(log), quote)
+    before, after = _lines_around(log, quote)
     trace = itertools.takewhile(lambda text: text.startswith((" ", "\t", CAUSED_BY)), after)
     causes = [place for place, text in enumerate(trace) if text.startswith(CAUSED_BY)]
     if not causes:
@@ -96,10 +96,10 @@ def former_crash(quote: str, log: Iterable[str]) -> Spelling:
     return Spelling(message, _top_frame(before, after[causes[-1] + 1 :]))
 
 
-def _lines_around(lines: list[str], quote: str) -> tuple[list[str], list[str]]:
+def _lines_around(lines: Sequence[str], quote: str) -> tuple[list[str], list[str]]:
     wanted = quote.removesuffix("…")
     position = next((place for place, text in enumerate(lines) if wanted in text), len(lines))
-    return lines[:position], lines[position + 1 :]
+    return list(lines[max(0, position - PYTHON_FRAME_LINES) : position]), list(lines[position + 1 :])
 
 
 def _top_frame(before: list[str], after: list[str]) -> str:

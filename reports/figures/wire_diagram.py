@@ -198,7 +198,7 @@ def _message(row: _Message, zero_ns: int) -> Event:
 
 
 def _log_lines(model: RunModel, violation: Violation, near: Callable[[int], bool]) -> Iterator[_Item]:
-    lines = [line for line in model.logs.lines if near(line.time_ns)]
+    lines = sorted((line for line in model.logs.unsorted() if near(line.time_ns)), key=lambda line: line.time_ns)
     mentioned = value_pattern(model, violation)
     for line, weight in zip(lines, classify_lines(model, violation, lines), strict=True):
         if weight != "evidence" and line.text.strip():

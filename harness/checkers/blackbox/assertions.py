@@ -137,7 +137,7 @@ class _Reader:
 
     def _in_node_logs(self) -> Iterator[_Event]:
         for file in self._case.logs.files:
-            if KEY not in file.text:
+            if not file.contains(KEY):
                 continue
             for line in file.lines:
                 text = line.text.encode()

@@ -201,9 +201,8 @@ def _stopped_program(case: Case, row: FaultEvent, node: str) -> str:
 
 
 def last_output(case: Case, name: str, time_ns: int, since_ns: float = -math.inf) -> str:
-    own = (line for line in case.logs.lines if name in (line.node, line.source))
-    lines = [line.text for line in own if since_ns <= line.time_ns < time_ns]
-    return "\n".join(lines[-_LAST_LINES:])
+    sources = {file.source for file in case.logs.files if name in (file.node, file.source)}
+    return "\n".join(line.text for line in case.logs.last(_LAST_LINES, sources, since_ns, time_ns - 1))
 
 
 def _is_unreported_crash(case: Case, ended: Exit, reported: list[Violation]) -> bool:

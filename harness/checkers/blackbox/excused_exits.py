@@ -31,7 +31,7 @@ from harness.checkers.blackbox.facts import (
     shutdown_ns,
     verifications,
 )
-from harness.checkers.blackbox.last_words import ROUNDING_NS, last_words, lines_between, without_routine
+from harness.checkers.blackbox.last_words import ROUNDING_NS, last_words, without_routine
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.findings import python_tracebacks
@@ -159,7 +159,7 @@ def _logged_io_errors(case: Case, stop: Stop, since_ns: int) -> list[LogLine]:
 
 def _printed_since(case: Case, stop: Stop, since_ns: int) -> list[LogLine]:
     until_ns = stop.time_ns + ROUNDING_NS
-    return lines_between(case, stop.process, since_ns - case.started_ns, until_ns - case.started_ns)
+    return case.logs.between(since_ns - case.started_ns, until_ns - case.started_ns, stop.process)
 
 
 def _decided_ns(case: Case, stop: Stop, error_ns: int) -> int:

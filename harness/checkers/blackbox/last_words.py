@@ -3,12 +3,8 @@
 A node can restart and fail again within a millisecond, so the time alone does not say which process printed a line.
 """
 
-from bisect import bisect_left, bisect_right
-from operator import attrgetter
-
 from harness.checkers.blackbox.runtime_errors import has_low_level
 from harness.checkers.case import Case
-from harness.record.log_lines import LogLine
 from harness.text.ansi import without_ansi
 from harness.text.masking import masked
 
@@ -22,7 +18,7 @@ ROUNDING_NS = 1_000_000
 def last_words(case: Case, process: str, time_ns: int, output: str) -> list[str]:
     """The lines of the process's last second. ``output``, the few that were recorded with the stop, identifies it."""
     recorded = without_ansi(output).strip().splitlines()
-    recent = lines_between(case, process, time_ns - _RECENT_NS, time_ns + ROUNDING_NS)
+    recent = case.logs.between(time_ns - _RECENT_NS, time_ns + ROUNDING_NS, process)
     own = [line for line in recent if recorded and line.text.strip() == recorded[-1].strip()]
     if not own:
         return recorded
@@ -32,13 +28,6 @@ def last_words(case: Case, process: str, time_ns: int, output: str) -> list[str]
 def without_routine(case: Case, process: str, lines: list[str]) -> list[str]:
     """Leave out what cannot be why it stopped: lines of a low level, and those that it printed before any fault."""
     first_fault_ns = min((row.time_ns for row in case.faults if row.edge == "begin"), default=0) - case.started_ns
-    calm = lines_between(case, process, -case.started_ns, first_fault_ns - _RECORDING_DELAY_NS)
-    routine = {masked(line.text) for line in calm[-_ROUTINE_LINES:]}
+    calm = case.logs.last(_ROUTINE_LINES, {process}, -case.started_ns, first_fault_ns - _RECORDING_DELAY_NS)
+    routine = {masked(line.text) for line in calm}
     return [line for line in lines if not has_low_level(line) and masked(line) not in routine]
-
-
-def lines_between(case: Case, process: str, since_ns: int, until_ns: int) -> list[LogLine]:
-    lines = case.logs.lines
-    first = bisect_left(lines, since_ns, key=attrgetter("time_ns"))
-    end = bisect_right(lines, until_ns, key=attrgetter("time_ns"))
-    return [line for line in lines[first:end] if line.source == process]

@@ -47,7 +47,8 @@ from harness.checkers.recording import Recording, shortened
 from harness.checkers.withholding import withholding_excuse
 from harness.record.excuses import RULES, STUCK_LEARNER, Excuse, in_one_run, notable
 from harness.record.line_matches import swallows_another
-from harness.record.log_lines import LONGEST_WHOLE_LINE, LogLine, Printed
+from harness.record.log_format import LONGEST_WHOLE_LINE
+from harness.record.log_lines import LogLine, Printed
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.systems.loading.declared import groups
 from harness.text.lists import joined

@@ -37,9 +37,7 @@ def warnings_of(case: Case) -> LogWarnings:
 
 
 def _errors(file: LogFile) -> Iterator[tuple[LogLine, LoggedError]]:
-    texts = [line.text for line in file.lines]
-    if texts and not file.text.endswith("\n"):
-        texts.pop()  # a kill has cut it off
+    texts = file.whole_texts
     resume_at = 0  # an error can span lines, as a traceback does
     for position, text in enumerate(texts):
         if position < resume_at or not HINT.search(text.lower()):

@@ -20,7 +20,7 @@ REPORT_LINES = python_tracebacks.REPORT_LINES
 class Signature(NamedTuple):
     kind: str
     substring: str
-    """For speed, the pattern is tried only on files that contain this."""
+    """For speed, the pattern is tried only on the parts of a log that contain this."""
     pattern: str
     """A regular expression for one log line."""
 
@@ -92,6 +92,7 @@ _PROGRAMMING_ERROR = re.compile(
 _CAUGHT_ACCIDENT = re.compile(r"(\[signal |#  )?SIG(SEGV|FPE)(: | \(0x)")
 """How Go and the JVM name the signal of which they die. A long dump follows."""
 _PYTHON_MARKS = (*python_tracebacks.ANNOUNCEMENTS, python_tracebacks.PROCESS_ENTRY)
+_SUBSTRINGS = {*_PYTHON_MARKS, *(signature.substring for signature in SIGNATURES)}
 _WITHOUT_REPORTS: WeakSet[LogFile] = WeakSet()
 """The checks between a run's episodes ask about the same files again and again."""
 
@@ -148,25 +149,24 @@ def reports(file: LogFile) -> Iterator[Report]:
 
 
 def _find_reports(file: LogFile) -> Iterator[Report]:
-    patterns = [(kind, re.compile(pattern)) for kind, substring, pattern in SIGNATURES if substring in file.text]
-    announcements = [text for text in _PYTHON_MARKS if text in file.text]
-    if not patterns and not announcements:
-        return
-    printed = [line.text for line in file.lines]
-    texts = list(map(python_tracebacks.without_margin, printed))
+    printed = file.texts
+    for positions, contained in file.positions_near(_SUBSTRINGS):
+        patterns = [(kind, re.compile(pattern)) for kind, substring, pattern in SIGNATURES if substring in contained]
+        announcements = contained.intersection(_PYTHON_MARKS)
+        for index in positions:
+            text = python_tracebacks.without_margin(printed[index])
+            kind = next((kind for kind, pattern in patterns if pattern.search(text)), None)
+            if kind is not None:
+                yield Report(kind, _message_in(file, index))
+            elif any(announcement in text for announcement in announcements):
+                exception = python_tracebacks.uncaught_programming_error(printed, index)
+                if exception is not None:
+                    yield Report(PANIC, _message_in(file, exception))
 
-    def message_at(index: int) -> list[LogLine]:
-        span = _message_at(texts, index)
-        return [replace(line, text=text) for line, text in zip(file.lines[span], texts[span], strict=True)]
 
-    for index, text in enumerate(texts):
-        kind = next((kind for kind, pattern in patterns if pattern.search(text)), None)
-        if kind is not None:
-            yield Report(kind, message_at(index))
-        elif any(announcement in text for announcement in announcements):
-            exception = python_tracebacks.uncaught_programming_error(printed, index)
-            if exception is not None:
-                yield Report(PANIC, message_at(exception))
+def _message_in(file: LogFile, index: int) -> list[LogLine]:
+    lines = [replace(line, text=python_tracebacks.without_margin(line.text)) for line in file.lines[index : index + 2]]
+    return lines[_message_at([line.text for line in lines], 0)]
 
 
 def reason(lines: Sequence[str]) -> str:

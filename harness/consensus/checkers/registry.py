@@ -152,7 +152,7 @@ def _check_crashes(case: Case) -> CheckResult:
 def _check_record(case: Case) -> CheckResult:
     """The history may be empty, because the evidence is in the logs."""
     record = record_of(case)
-    lines = len(record.logs.lines)
+    lines = record.logs.line_count
     gaps = record.logs.unreadable("")
     summary = f"{lines:,} printed lines, {len(case.calls):,} requests"
     name, about = complete_record.NAME, complete_record.ABOUT

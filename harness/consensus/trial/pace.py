@@ -130,7 +130,7 @@ def _forked(calm: Observed, model: FaultModel) -> int:
     if not model.is_one_program:
         return 0
     alive = max(map(len, note(calm.case, ALIVE_NOTE).values()), default=0)
-    return alive or max(0, len({line.pid for line in calm.record.logs.lines}) - 1)
+    return alive or max(0, len({line.pid for line in calm.record.logs.unsorted()}) - 1)
 
 
 def _uses_only_streams(calm: Observed) -> bool:

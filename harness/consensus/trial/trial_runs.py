@@ -19,7 +19,7 @@ from harness.consensus.trial.pace import SCRIPT_INSTANCES, Observed, measure_pac
 from harness.consensus.trial.unreached_addresses import failed_calls_hint
 from harness.errors import UserError
 from harness.plugins.contract import Trial
-from harness.record.log_lines import last_lines
+from harness.record.log_lines import last_lines, reading_logs_once
 from harness.record.results import Results, Verdict, is_disagreement
 from harness.record.rows import RecordedRun
 from harness.record.store import new_run_directory
@@ -51,6 +51,7 @@ _LOAD_ADVICE = {
 }
 
 
+@reading_logs_once()
 def try_out(plan: Plan, backend: str, store: Path, limit_s: float = math.inf) -> Trial:
     """Raises UserError if the checks would have nothing to look at."""
     trial = _Trial(plan, backend, store, time.monotonic() + MEASURING_SHARE * limit_s)

@@ -22,6 +22,7 @@ from harness.failures.reproducing.runner import HANG_S, Attempt, Begun, Tactics,
 from harness.failures.reproducing.shrinking.anchors import Trail
 from harness.failures.reproducing.shrinking.tactics import BlackBoxTactics
 from harness.findings.symptoms import Failure, failures_in
+from harness.record.log_lines import reading_logs_once
 from harness.record.results import Results, Verdict, Violation, digests_last, is_disagreement, times_ns
 from harness.record.rows import FaultEvent, RecordedRun
 from harness.record.safety import safety_first
@@ -88,6 +89,7 @@ class RecordedRunner:
             shutil.rmtree(directory, ignore_errors=True)
             raise Disturbed(str(error)) from error
 
+    @reading_logs_once()
     def _attempt_in(self, directory: Path, plan: Plan, generated: bool) -> Attempt:
         store = directory.parent
         with reporting(directory, plan.seed) as reporter:

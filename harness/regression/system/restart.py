@@ -3,6 +3,7 @@
 If a node has not recovered when the run ends, a second run waits longer.
 """
 
+import math
 from collections.abc import Callable, Mapping, Sequence
 from statistics import fmean
 from typing import NamedTuple
@@ -110,7 +111,8 @@ def _recovery(service: Service, case: Case, nodes: Sequence[str], times: _Times,
         reached_ns = [one.reached_ns for one in map(measure, nodes) if one is not None]
         finished_ns = [time_ns for time_ns in reached_ns if time_ns is not None]
         if len(finished_ns) < len(reached_ns):
-            ended_ns = max([case.plan.duration_ns, *(line.time_ns for line in case.logs.lines[-1:])])
+            later = case.logs.between(case.plan.duration_ns, math.inf)
+            ended_ns = later[-1].time_ns if later else case.plan.duration_ns
             sample[name] = {UNFINISHED: ended_ns - times.returned_ns}
         elif finished_ns:
             sample[name] = {"": max(0, max(finished_ns) - times.returned_ns)}

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from harness.backends.lines.coverage import Coverage
 from harness.errors import HarnessFault
 from harness.failures.reproducing.backend_choice import deterministic_backend
+from harness.record.log_lines import reading_logs_once
 from harness.record.results import Results, Verdict
 from harness.regression.known_failures import known_findings_of
 from harness.regression.provenance import checking
@@ -42,7 +43,7 @@ class CostRun(NamedTuple):
 @contextmanager
 def recorded(bench: Bench, plan: Plan, scenario: str) -> Iterator[tuple[Path, Results]]:
     """The run's directory exists only in the block. Raises Violated, UserError or HarnessFault."""
-    with TemporaryDirectory() as scratch:
+    with TemporaryDirectory() as scratch, reading_logs_once():
         with checking(bench.provenance, plan):
             done = execute(plan, scratch, backend=deterministic_backend(plan), report=False)
             if done.results.interrupted:

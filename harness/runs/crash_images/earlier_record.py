@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from harness.backends.virtual.crash_images import Situation
 from harness.clients.resuming import EARLIER_HISTORY
 from harness.record.availability import READS
-from harness.record.log_lines import STAMP
+from harness.record.log_format import STAMP
 from harness.record.pattern_search import first_match
 from harness.record.printed_text import decoded, searchable
 from harness.record.rows import NO_NODE, FaultEvent, Operation, RecordedRun, RowWriter

@@ -77,7 +77,7 @@ def log_view(model: RunModel, violation: Violation) -> LogView | None:
     begin = min(times) - BEFORE_NS
     end = max(times) + AFTER_NS
     if model.is_black_box:
-        lines = [line for line in model.logs.lines if begin <= line.time_ns <= end]
+        lines = model.logs.between(begin, end)
         weights = classify_lines(model, violation, lines)
     else:
         steps = [step for step in model.protocol.between(begin, end) if step.agent != NETWORK]

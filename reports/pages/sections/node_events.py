@@ -3,11 +3,12 @@
 Each comes with the first lines that the node printed afterwards.
 """
 
-from bisect import bisect_left
+from bisect import bisect_right, insort
 from dataclasses import dataclass
-from itertools import pairwise
+from itertools import accumulate
 from typing import NamedTuple
 
+from harness.record.log_lines import LogLine
 from harness.record.rows import FaultEvent
 from harness.text.lists import joined
 from nemesis.wording.injected_faults import noun
@@ -43,24 +44,35 @@ def moments(model: RunModel) -> tuple[Moment, ...]:
     """The run's events in time order. Empty for the built-in Paxos, whose report shows a trace instead."""
     if not model.is_black_box:
         return ()
-    lines = [Line(line.time_ns, line.source, line.text) for line in model.logs.lines]
-    line_times = [line.time_ns for line in lines]
     events = [_Event(row.time_ns - model.started_ns, _event_text(row)) for row in model.fault_rows if _event_text(row)]
+    # A line belongs to the moment that is the first to end after it. The last group has the lines after the run.
+    ends_ns = list(accumulate([*(event.time_ns for event in events), model.duration_ns + 1], max))
+    groups = [_FirstLines() for _ in range(len(ends_ns) + 1)]
+    for line in model.logs.unsorted():
+        groups[bisect_right(ends_ns, line.time_ns)].add(line)
     # Time 0 is the start of the load. The nodes start earlier, so their first lines and events have negative times.
-    first_line_ns = line_times[0] if lines else 0
+    first_line_ns = min((line.time_ns for group in groups for line in group.lines[:1]), default=0)
     first_event_ns = events[0].time_ns if events else 0
     start = _Event(min(0, first_line_ns, first_event_ns), "start")
-    after_the_run = _Event(model.duration_ns + 1, "")
+    return tuple(group.after(event) for event, group in zip([start, *events][:MAX_MOMENTS], groups, strict=False))
 
-    found = []
-    next_line = 0
-    for event, next_event in pairwise([start, *events, after_the_run]):
-        first_line = bisect_left(line_times, event.time_ns, lo=next_line)
-        next_line = bisect_left(line_times, next_event.time_ns, lo=first_line)
-        printed = lines[first_line:next_line]
-        shown = tuple(printed[:MAX_LINES])
-        found.append(Moment(event.time_ns, event.what, shown, left_out=len(printed) - len(shown)))
-    return tuple(found[:MAX_MOMENTS])
+
+class _FirstLines:
+    """Keeps the earliest of the lines that it is given, and counts the others."""
+
+    def __init__(self) -> None:
+        self.lines: list[LogLine] = []
+        self._count = 0
+
+    def add(self, line: LogLine) -> None:
+        self._count += 1
+        if len(self.lines) < MAX_LINES or line.time_ns < self.lines[-1].time_ns:
+            insort(self.lines, line, key=lambda kept: kept.time_ns)
+            del self.lines[MAX_LINES:]
+
+    def after(self, event: _Event) -> Moment:
+        shown = tuple(Line(line.time_ns, line.source, line.text) for line in self.lines)
+        return Moment(event.time_ns, event.what, shown, left_out=self._count - len(shown))
 
 
 def _event_text(row: FaultEvent) -> str:

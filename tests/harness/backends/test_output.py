@@ -9,7 +9,8 @@ import pytest
 
 from harness.backends import needed_lines, output
 from harness.backends.output import NodeOutput, OutputLog
-from harness.record.log_lines import THINNED, Logs, last_lines
+from harness.record.log_format import THINNED
+from harness.record.log_lines import Logs, last_lines
 
 
 def opened(path: Path, **log_events: str) -> tuple[int, NodeOutput]:

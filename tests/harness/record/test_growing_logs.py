@@ -2,12 +2,14 @@
 
 import random
 import re
+import tracemalloc
 
 import pytest
 
-from harness.record import log_lines
+from harness.record import log_lines, log_parts
 from harness.record.line_authors import note_author
-from harness.record.log_lines import LEFT_OUT, LOAD_BEGINS, NO_NEWLINE, Logs, reading_logs_once
+from harness.record.log_format import LEFT_OUT, LOAD_BEGINS, NO_NEWLINE
+from harness.record.log_lines import Logs, reading_logs_once
 from harness.record.pattern_search import first_match
 
 PATTERN = re.compile(r"learned (?P<instance>\d+) (?P<value>\S+)")
@@ -75,3 +77,58 @@ def test_each_line_is_searched_once(log, tmp_path, monkeypatch):
             print(f"{number:12.6f} learned {number} a", file=file, flush=True)
             assert len(Logs(tmp_path).steps(PATTERN)) == len(Logs(tmp_path).search(PATTERN)) == number + 1
     assert searched == [f"learned {number} a\n" for number in range(5)]
+
+
+def test_small_parts_give_the_same_as_one(log, tmp_path, monkeypatch):
+    for position in range(0, 20, 3):
+        note_author(log, position, pid=position + 1)
+    for seed in range(15):
+        for content in generated_versions(random.Random(seed)):
+            log.write_bytes(content)
+            whole = everything_in(Logs(tmp_path))
+            with monkeypatch.context() as patch:
+                patch.setattr(log_parts, "PART_BYTES", 1 + 10 * seed)
+                patch.setattr(log_parts, "PARSED_BYTES", 100)
+                logs = Logs(tmp_path)
+                assert everything_in(logs) == whole, seed
+                lines = logs.files[0].lines
+                assert lines[:] == list(lines)
+                within = [line for line in logs.lines if -3 * 10**8 <= line.time_ns <= 9 * 10**8]
+                assert logs.between(-3 * 10**8, 9 * 10**8) == within
+                assert logs.last(3, {"n1"}, -3 * 10**8, 9 * 10**8) == within[-3:]
+
+
+@pytest.fixture
+def long_log(log, monkeypatch):
+    """It has 400 parts, of which two stay parsed."""
+    monkeypatch.setattr(log_parts, "PART_BYTES", 5_000)
+    monkeypatch.setattr(log_parts, "PARSED_BYTES", 10_000)
+    texts = [*["chatter " * 25] * 10_000, "learned 1 a"]
+    log.write_text("".join(f"{number:12.6f} {text}\n" for number, text in enumerate(texts)))
+    return log
+
+
+def test_long_log_is_not_held_in_memory(long_log, tmp_path):
+    tracemalloc.start()
+    try:
+        logs = Logs(tmp_path)
+        assert len(logs.steps(PATTERN)) == 1
+        assert sum(1 for _ in logs.unsorted()) == 10_001
+        _, peak_bytes = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert peak_bytes < long_log.stat().st_size / 3
+
+
+def test_long_log_stays_readable_when_it_is_removed(long_log, tmp_path):
+    logs = Logs(tmp_path)
+    long_log.unlink()
+    assert [step.fields.value for step in logs.steps(PATTERN)] == ["a"]
+
+
+def test_near_misses_need_no_further_pass(log, tmp_path, monkeypatch):
+    log.write_text("1.000000 learned 1 a\n2.000000 learned  2 b\n")
+    logs = Logs(tmp_path)
+    logs.steps(PATTERN)
+    monkeypatch.delattr(log_parts.LogPart, "rows")
+    assert logs.files[0].near_miss(PATTERN).text == "learned  2 b"

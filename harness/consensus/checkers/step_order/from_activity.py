@@ -38,7 +38,7 @@ class ActivityUncertainty(Uncertainty):
         super().__init__(record)
         self._timelines = timelines
         self._moments = moments
-        self._printers = Printers(timelines, moments, record.logs.lines)
+        self._printers = Printers(timelines, moments, record.logs.unsorted())
         self._overlaps = Overlaps(timelines, self._printers, recovers=bool(record.declared.restarts))
         numbers = {node: number for number, node in enumerate(record.declared.roles)}
         self._lives = {agent: timelines.lives[numbers[node]] for agent, node in agents.items()}

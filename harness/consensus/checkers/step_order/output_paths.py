@@ -134,7 +134,8 @@ class Printers:
 
     def __init__(self, timelines: Timelines, moments: dict[Step, int], lines: Iterable[LogLine]) -> None:
         """``lines``: all that was printed."""
-        lines_per_write = Counter((line.pid, line.time_ns) for line in lines)
+        times_ns = {step.time_ns for step in moments}
+        lines_per_write = Counter((line.pid, line.time_ns) for line in lines if line.time_ns in times_ns)
         self.of: dict[str, Printer] = defaultdict(lambda: Printer(timelines))
         agents: dict[Thread, set[str]] = defaultdict(set)
         seen = set()

@@ -48,7 +48,7 @@ class Trail:
     """The log lines and file operations of a run's load, in order."""
 
     def __init__(self, directory: Path, started_ns: int) -> None:
-        visits = [Visit(line.time_ns, line.node, log_site(line.text)) for line in Logs(directory).lines]
+        visits = [Visit(line.time_ns, line.node, log_site(line.text)) for line in Logs(directory).unsorted()]
         for time_ns, node, operation, paths in read_file_operations(directory):
             visits.append(Visit(time_ns - started_ns, node, file_site(operation, paths)))
         self._visits = sorted(filter(_can_anchor, visits), key=lambda visit: visit.time_ns)

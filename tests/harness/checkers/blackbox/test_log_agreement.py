@@ -9,7 +9,7 @@ import pytest
 from harness.checkers.blackbox import log_agreement
 from harness.clients import digests
 from harness.failures.reproducing.recorded_runner import RecordedRunner
-from harness.record.log_lines import ABRIDGED, LEFT_OUT
+from harness.record.log_format import ABRIDGED, LEFT_OUT
 from harness.record.results import Verdict
 from harness.systems.loading.declared import ROLES_NOTE
 from harness.systems.system import Cluster, Node, System

@@ -5,7 +5,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from harness.record.log_lines import LEFT_OUT, THINNED
+from harness.record.log_format import LEFT_OUT, THINNED
 from harness.record.results import Verdict
 from harness.systems.loading.find import SystemMistake
 from tests.harness.checkers.blackbox.recordings import Run

@@ -11,7 +11,7 @@ from harness.consensus.history import history_of
 from harness.consensus.system import Declaration
 from harness.findings.symptoms import failures_in
 from harness.record.file_operations import FileOperation, write_file_operations
-from harness.record.log_lines import LEFT_OUT, THINNED
+from harness.record.log_format import LEFT_OUT, THINNED
 from harness.record.results import Verdict
 from harness.record.rows import FaultEvent, RecordedRun
 from harness.record.store import write_rows
