@@ -13,6 +13,7 @@ class ServiceWithClients(ConsensusService):
     """Its scenarios keep to the declared fault model, and the learners' lag still comes from the log."""
 
     load = Service.load
+    shows_waiting_clients = True
     aspects = gate_scope.ASPECTS_WITH_CLIENTS
 
     def requests(self, case: Case, removed_ns: int) -> list[Request]:

@@ -69,7 +69,12 @@ _LAG = Cost(LAG, "ns", 0.50, slack=20_000_000)
 _LOST = Cost(LOST, "share", 0.50, slack=0.05)
 _SERVES = Cost(SERVES, "ns", 0.30, slack=100_000_000)
 COSTS_UNDER_FAULTS = {
-    FAILOVER: (Cost(RECOVERY, "ns", 0.20, slack=10_000_000), Cost(AFTER_KILL, "ns", 0.20, slack=10_000_000), _LOST),
+    FAILOVER: (
+        Cost(RECOVERY, "ns", 0.20, slack=10_000_000),
+        Cost(AFTER_KILL, "ns", 0.20, slack=10_000_000),
+        _MEAN,
+        _LOST,
+    ),
     REPEATED_FAILOVER: (Cost(RECOVERY, "ns", 0.50, slack=100_000_000),),
     KILL: (Cost(CATCH_UP, "ns", 0.30, slack=100_000_000), _SERVES, _MEAN, _LOST),
     CLUSTER_RESTART: (_SERVES,),

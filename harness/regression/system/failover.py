@@ -1,11 +1,14 @@
 """Measures a failover: removes the node that the decisions depend on, and waits until they resume.
 
 That node is found by trying: without it, new requests to the others wait far longer than any did before. Each run removes
-one node. If nothing is decided before the node returns, the next run removes it for longer. A last run kills that node,
-because the others then see its connections close.
+one node. A client's redirection can look like a short stall, so a measurement goes on until it has seen a stall like that
+of the base, or has tried all nodes. If nothing is decided before the node returns, the next run removes it for longer. A
+last run kills that node, because the others then see its connections close.
 """
 
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from statistics import fmean
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -17,7 +20,7 @@ from harness.record.rows import RecordedRun
 from harness.regression.decision import RECOVERY
 from harness.regression.result import Failover
 from harness.regression.system.bench import Bench, Fit, Takeover
-from harness.regression.system.cost_names import LOST
+from harness.regression.system.cost_names import LOST, MEAN
 from harness.regression.system.runs import CostRun, recorded
 from harness.regression.system.scope.aspects import Line, Seen
 from harness.regression.system.scope.comparison import watched_lines
@@ -49,6 +52,8 @@ LEAST_GAP_NS = 5 * MILLISECOND
 STALL_FACTOR = 2
 LEAST_STALL_NS = 10 * MILLISECOND
 """A stall is a wait of ``STALL_FACTOR`` times that without faults, and this much more."""
+LEAST_RECOVERY_SHARE = 1 / 3
+"""A stall that is shorter than this share of the base's recovery may have another cause than a takeover."""
 MAX_IDLE_SHARE = 0.1
 """If the first request comes later than this share of the recovery, the figure would describe the load."""
 
@@ -91,6 +96,21 @@ def _first_answer_ns(requests: Sequence[Request], until_ns: int) -> int | None:
     return min((time_ns for time_ns in answers_ns if time_ns <= until_ns), default=None)
 
 
+def quickest_node(requests: Sequence[Request], until_ns: int) -> str:
+    """The node whose requests were served fastest until then, as those of a leader usually are. Empty if none was."""
+    latencies_ns = defaultdict(list)
+    for one in requests:
+        if one.answered_ns is not None and one.answered_ns < until_ns:
+            latencies_ns[one.node].append(one.answered_ns - one.sent_ns)
+    return min(latencies_ns, key=lambda node: fmean(latencies_ns[node]), default="")
+
+
+def _mean_latency(requests: Sequence[Request], from_ns: int, until_ns: int) -> Amounts:
+    sent = (one for one in requests if from_ns <= one.sent_ns < until_ns)
+    latencies_ns = [one.answered_ns - one.sent_ns for one in sent if one.answered_ns is not None]
+    return {MEAN: {"": fmean(latencies_ns)}} if latencies_ns else {}
+
+
 def least_gap_ns(bench: Bench) -> int:
     """Between two requests."""
     max_rate = bench.fit.max_rate or system_of(bench.first_plan).max_rate
@@ -118,18 +138,25 @@ class _Outcome(NamedTuple):
     calls: int
     delay_ns: int
     lines: list[Line]
+    likely_leader: str
+    of_clients: Amounts
 
 
 class _Removals:
     """Runs with one seed. Until the removal they are identical, so the same node leads in all."""
 
-    def __init__(self, bench: Bench, seed: int, absence_ns: int) -> None:
+    def __init__(self, bench: Bench, seed: int, absence_ns: int, least_recovery_ns: float = 0) -> None:
         self._bench = bench
+        self._least_recovery_ns = least_recovery_ns
         self._seed = seed
         self._service = bench.service()
         self.faults = self._service.removals()
         self._least_gap_ns = least_gap_ns(bench)
         self._absence_ns = max(absence_ns, LEAST_REQUESTS_PER_ABSENCE * self._least_gap_ns)
+
+    def is_convincing(self, outcome: _Outcome) -> bool:
+        """Whether the other nodes need not be tried."""
+        return outcome.stall.is_noticeable and outcome.failover.recovery_ns >= self._least_recovery_ns
 
     def outcomes(self, names: Sequence[str]) -> Iterator[tuple[str, _Outcome]]:
         """Remove each of these nodes. If the load is slow, that happens just before a request."""
@@ -140,10 +167,13 @@ class _Removals:
             outcome = self._run(name, self._absence_ns, delay_ns)
             if outcome is None:
                 continue
+            if outcome.likely_leader in waiting:
+                waiting.remove(outcome.likely_leader)
+                waiting.insert(0, outcome.likely_leader)
             idle_ns = outcome.stall.idle_ns
             if not delay_ns and idle_ns > max(MILLISECOND, MAX_IDLE_SHARE * outcome.failover.recovery_ns):
                 delay_ns = idle_ns - MILLISECOND
-                waiting.insert(0 if outcome.stall.is_noticeable else len(waiting), name)
+                waiting.insert(0 if self.is_convincing(outcome) else len(waiting), name)
             else:
                 yield name, outcome
 
@@ -181,7 +211,8 @@ class _Removals:
         removed_ns = fault.start_ns
         returned_ns = case.plan.duration_ns
         nodes = () if fault.process else fault.nodes
-        stall = stall_in(self._service.requests(case, removed_ns), nodes, removed_ns, returned_ns)
+        requests = self._service.requests(case, removed_ns)
+        stall = stall_in(requests, nodes, removed_ns, returned_ns)
         if stall is None:
             return None
         failover = Failover(
@@ -196,7 +227,10 @@ class _Removals:
         )
         calls = count_calls(case.run.directory, case.started_ns + removed_ns, case.started_ns + returned_ns)
         lines = watched_lines(case.run.directory, case.plan, self._bench.watched)
-        return _Outcome(failover, stall, calls.total(), delay_ns, lines)
+        of_clients = _mean_latency(requests, removed_ns, returned_ns) if self._service.shows_waiting_clients else {}
+        return _Outcome(
+            failover, stall, calls.total(), delay_ns, lines, quickest_node(requests, removed_ns), of_clients
+        )
 
 
 def with_takeover(bench: Bench, least_absence_ns: int = 0) -> Fit:
@@ -239,7 +273,7 @@ def measure_failover(bench: Bench, seed: int, *, also_kills: bool = True) -> Cos
     takeover = bench.fit.takeover
     assert takeover is not None
     absence_ns = ABSENCES_PER_RECOVERY * takeover.recovery_ns
-    removals = _Removals(bench, seed, absence_ns)
+    removals = _Removals(bench, seed, absence_ns, LEAST_RECOVERY_SHARE * takeover.recovery_ns)
     names = sorted(removals.faults, key=lambda name: name != takeover.node)
     longest_ns = min(MAX_SLOWDOWN * takeover.recovery_ns, max(LONGEST_ABSENCE_NS, GROWTH * absence_ns))
     found = _longest_stall(removals, names, longest_ns)
@@ -249,6 +283,7 @@ def measure_failover(bench: Bench, seed: int, *, also_kills: bool = True) -> Cos
     killed = removals.killed(name, outcome.delay_ns, longest_ns) if also_kills else None
     failover = _judged(outcome)
     sample: Amounts = {RECOVERY: {"": failover.recovery_ns}, LOST: {"": outcome.stall.lost}}
+    sample |= outcome.of_clients
     run = CostRun(sample, failover=failover, seen=Seen(outcome.lines))
     if killed is None:
         return run
@@ -257,12 +292,12 @@ def measure_failover(bench: Bench, seed: int, *, also_kills: bool = True) -> Cos
 
 
 def _longest_stall(removals: _Removals, names: Sequence[str], longest_ns: int) -> tuple[str, _Outcome] | None:
-    calm = []
+    others = []
     for name, outcome in removals.outcomes(names):
-        if outcome.stall.is_noticeable:
+        if removals.is_convincing(outcome):
             return name, removals.until_resumed(name, outcome, longest_ns)
-        calm.append((name, outcome))
-    return max(calm, key=lambda one: _judged(one[1]).recovery_ns, default=None)
+        others.append((name, outcome))
+    return max(others, key=lambda one: (one[1].stall.is_noticeable, _judged(one[1]).recovery_ns), default=None)
 
 
 def _judged(outcome: _Outcome) -> Failover:

@@ -62,6 +62,8 @@ class Service:
     """How long a run must last before it shows the usual waits, if more load does not bring that about."""
     uses_gate_plans = True
     """Whether a change is also compared on the plans of ``system_plans``."""
+    shows_waiting_clients = False
+    """Whether a failover also counts the latency during the absence, which includes the retries of the user's client."""
     aspects: Sequence[Aspect] = system_members.ASPECTS
     """What is compared of the system files."""
 

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from harness.api.preparing import Preparation
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.regression.decision import RECOVERY
+from harness.regression.result import Failover
 from harness.regression.system import failover, repeated_failover
 from harness.regression.system.bench import Bench, Fit, Takeover
 from harness.regression.system.cost_names import LOST
@@ -56,6 +57,31 @@ def test_answer_after_the_return_is_no_takeover():
 def bench_of(folder, **options):
     asked = PlanOptions(str(standby.write(folder, **options)))
     return Bench(None, asked, base_plan(asked), Preparation())
+
+
+def measured_with(tmp_path, monkeypatch, recoveries_ms, likely_leader=""):
+    """The base has taken 300 ms to replace n1. Returns the failover, and the nodes that were removed."""
+    removed = []
+
+    def run(_, name, absence_ns, delay_ns):
+        removed.append(name)
+        recovery_ns = recoveries_ms[name] * MILLISECOND
+        seen = Failover(name, "pause", 1, 50, 0, absence_ns, recovery_ns, has_resumed=True)
+        return failover._Outcome(seen, failover.Stall(recovery_ns, 0, True, 0), 0, 0, [], likely_leader, {})
+
+    monkeypatch.setattr(failover._Removals, "_run", run)
+    bench = bench_of(tmp_path)._replace(fit=Fit(takeover=Takeover("n1", 300 * MILLISECOND)))
+    return measure_failover(bench, 1, also_kills=False).failover, removed
+
+
+def test_redirection_of_a_client_is_not_taken_for_the_takeover(tmp_path, monkeypatch):
+    found, removed = measured_with(tmp_path, monkeypatch, {"n1": 27, "n2": 25, "n3": 400}, likely_leader="n3")
+    assert (found.node, removed) == ("n3", ["n1", "n3"])
+
+
+def test_takeover_that_has_become_much_faster_still_counts(tmp_path, monkeypatch):
+    found, _ = measured_with(tmp_path, monkeypatch, {"n1": 27, "n2": 60, "n3": 25})
+    assert (found.node, found.is_takeover) == ("n2", True)
 
 
 @pytest.fixture
