@@ -137,7 +137,8 @@ class _Strip:
 
     def _shade(self, left: float, right: float, top: float, bottom: float, colour: str, alpha: float = 1) -> None:
         area = (left, top), right - left, bottom - top
-        self._panel.add_patch(Rectangle(*area, facecolor=colour, alpha=alpha, edgecolor="none"))
+        # Unlike add_patch, this does not compute the limits of the axes, which are fixed.
+        self._panel.add_artist(Rectangle(*area, facecolor=colour, alpha=alpha, edgecolor="none"))
 
     def _draw_line(self, line: Line) -> None:
         start = self._x(line.x1), self._ys[line.y1]
