@@ -41,7 +41,7 @@ class Bench:
         with TemporaryDirectory() as folder:
             if row.recording:
                 shutil.copytree(self._recorded(row.recording, size), folder / RUN)
-            return _execute(row.use(size, folder), interface, folder, (0,), row.has_pictures, limit_s)
+            return _execute(row.use(size, folder), interface, folder, (0,), row.has_pictures, limit_s, row.evidence)
 
     def _recorded(self, recording: Callable[[int, Path], Use], size: int) -> Path:
         if (recording, size) not in self._runs:
@@ -58,12 +58,14 @@ def _execute(
     exit_codes: tuple[int, ...],
     has_pictures: bool = False,
     limit_s: float = math.inf,
+    evidence: str = "",
 ) -> Cost:
     """A command that ends in another way may not have done the work, so its cost means nothing."""
     environment = os.environ | {PICTURES_VARIABLE: str(int(has_pictures))}
     cost, exit_code = measure(INTERFACES[interface](use, folder), folder, environment, limit_s)
-    if exit_code is not None and exit_code not in exit_codes:
-        output = (folder / "output.txt").read_text()
+    output = (folder / "output.txt").read_text()
+    has_done_the_work = evidence in output if evidence else exit_code in exit_codes
+    if exit_code is not None and not has_done_the_work:
         raise click.ClickException(f"{use.feature}({use.python_arguments()}) ended with code {exit_code}:\n{output}")
     return cost
 

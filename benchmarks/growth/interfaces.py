@@ -5,6 +5,8 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
+import harness
+
 SCRIPT = """\
 import sys
 
@@ -19,7 +21,7 @@ TEST = """\
 def test_feature(torture):
     {method}({arguments})
 """
-FIXTURE_METHODS = {"run": "torture", "simulate": "torture.simulate"}
+FIXTURE_METHODS = {"run": "torture", "simulate": "torture.simulate", "retest": "torture.retest"}
 
 
 class Use(NamedTuple):
@@ -27,18 +29,16 @@ class Use(NamedTuple):
     """The name of the command, and of the function of the API."""
     options: Mapping[str, object]
     """The keyword arguments of that function."""
-    target: str | None = None
-    """The run or file that it works on."""
+    targets: tuple[str, ...] = ()
+    """The runs, files or commits that it works on."""
 
     def python_arguments(self) -> str:
-        positional = [] if self.target is None else [repr(self.target)]
-        return ", ".join([*positional, *(f"{name}={value!r}" for name, value in self.options.items())])
+        return ", ".join([*map(repr, self.targets), *(f"{name}={value!r}" for name, value in self.options.items())])
 
 
 def _command_line(use: Use, folder: Path) -> list[str]:
     options = [f"--no-{name}" if value is False else f"--{name}={value}" for name, value in use.options.items()]
-    targets = [] if use.target is None else [use.target]
-    return [str(Path(sys.executable).with_name("torture")), use.feature, *targets, *options]
+    return [str(Path(sys.executable).with_name("torture")), use.feature, *use.targets, *options]
 
 
 def _script(use: Use, folder: Path) -> list[str]:
@@ -58,6 +58,6 @@ INTERFACES: dict[str, Callable[[Use, Path], list[str]]] = {"cli": _command_line,
 
 def interfaces_of(feature: str) -> tuple[str, ...]:
     """All through which users reach the feature."""
-    if feature == "report":
+    if feature not in harness.__all__:
         return ("cli",)
     return tuple(INTERFACES) if feature in FIXTURE_METHODS else ("cli", "api")

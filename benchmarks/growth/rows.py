@@ -7,10 +7,10 @@ from typing import NamedTuple
 
 from benchmarks import checkers
 from benchmarks.growth.interfaces import Use
+from benchmarks.growth.projects import PROGRAMS, SYSTEM, commit_history, write_project
 from harness.checkers.histories.export import write_native
 from harness.examples import my_store
 
-PROGRAMS = Path(__file__).with_name("programs")
 FAULTS_LAST_MS = 4000
 CALM: dict[str, object] = {"backend": "virtual", "faults": "none", "duration": "1s", "seed": 1}
 RUN = "recorded"
@@ -31,6 +31,8 @@ class Row(NamedTuple):
     recording: Callable[[int, Path], Use] | None = None
     """Records the run ``RUN`` for a size. That is not measured."""
     has_pictures: bool = False
+    evidence: str = ""
+    """For work that is too brief for a PASS: the output that shows that it was done. The exit code then does not count."""
 
     @property
     def feature(self) -> str:
@@ -89,11 +91,35 @@ def _built_in_campaign(seconds: int, folder: Path) -> Use:
 
 def _history(operations: int, folder: Path) -> Use:
     write_native(folder / "history.jsonl", checkers.events(operations, keys=10))
-    return Use("check", {}, "history.jsonl")
+    return Use("check", {}, ("history.jsonl",))
 
 
 def _on_run(feature: str, **options: object) -> Callable[[int, Path], Use]:
-    return lambda size, folder: Use(feature, options, RUN)
+    return lambda size, folder: Use(feature, options, (RUN,))
+
+
+def _retest(instances: int, folder: Path) -> Use:
+    return Use("retest", {"system": _printing(instances).options["system"], "runs": 2, "jobs": 1}, (RUN,))
+
+
+def _profile(seconds: int, folder: Path) -> Use:
+    return Use("profile", {"faults": "pause", "on": "leader", "hold": f"{seconds}s", "jobs": 1})
+
+
+def _project_with_bug(commits: int, folder: Path) -> Use:
+    write_project(folder, last_value="other")
+    return Use("run", {"system": SYSTEM} | CALM)
+
+
+def _bisect(commits: int, folder: Path) -> Use:
+    good = commit_history(folder, commits)
+    return Use("bisect", {"plan": RUN, "build": "true", "odds": 10, "jobs": 1}, (good, "HEAD"))
+
+
+def _gate(instances: int, folder: Path) -> Use:
+    commit_history(folder, 1, instances)
+    write_project(folder, instances, remark="harmless")
+    return Use("gate", {"system": SYSTEM, "build": "true", "base": "HEAD", "budget": "1s", "seed": 1, "jobs": 1})
 
 
 CLI, API, PYTEST = ("cli",), ("api",), ("pytest",)
@@ -123,4 +149,18 @@ ROWS = (
         CLI + API,
         _disagreement,
     ),
+    Row(
+        "retest-instances",
+        "instances",
+        2,
+        1000,
+        _retest,
+        CLI + API + PYTEST,
+        _disagreement,
+        evidence="0 of 2 variations failed",
+    ),
+    Row("bundle-instances", "instances", 2, 1000, _on_run("bundle"), CLI + API, _disagreement),
+    Row("profile-duration", "seconds", 2, 5, _profile, CLI),
+    Row("bisect-commits", "commits", 3, 2, _bisect, CLI, _project_with_bug),
+    Row("gate-instances", "instances", 2, 100, _gate, CLI, evidence="costs: steady load"),
 )
