@@ -51,7 +51,7 @@ def test_lines_of_log_files_enter_the_log_and_the_grid(tmp_path, backend, folder
     directory = run(*arguments)
     for file in Logs(directory).files:
         assert [line.text for line in file.lines] == ["decided 2 y", "decided 1 x", "decided 1 x"]
-        assert re.search(r"\.\d{6} decided", file.text)
+        assert re.search(r"\.\d{6} decided", file.parts[0].text())
     grid = slots(load(directory))
     assert (grid.compared, [row.name for row in grid.learners]) == (2, ["learner1", "learner2"])
 

@@ -138,7 +138,7 @@ def test_too_many_needed_lines_are_reported_as_lost(tmp_path: Path, monkeypatch)
     kept.close()
     logs = Logs(tmp_path)
     assert logs.unreadable("learned") == 1
-    assert len(logs.files[0].text) < 9000
+    assert sum(len(part.text()) for part in logs.files[0].parts) < 9000
     assert all(line.pid == 1 + int(line.text.split()[1]) % 2 for line in logs.lines)
 
 

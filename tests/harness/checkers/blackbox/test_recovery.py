@@ -76,7 +76,7 @@ def check(faults: list[FaultEvent]):
     case: Any = SimpleNamespace(
         calls=[call],
         faults=faults,
-        logs=SimpleNamespace(lines=[]),
+        logs=SimpleNamespace(files=[], between=lambda *_: [], last=lambda *_: []),
         started_ns=0,
         healed_ns=900,
         ended_ns=2000,

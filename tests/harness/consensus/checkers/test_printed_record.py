@@ -158,9 +158,9 @@ def test_cut_name_of_an_agent_is_never_certain(record, last_group, steps):
 
 def test_lines_are_ordered_by_time_and_then_by_position(record):
     for at_s, node, text in [(1, "n2", "a"), (2, "n1", "c"), (2, "n1", "b"), (2, "n1", "c"), (3, "n1", "d")]:
-        record.log(at_s, text, (node,))
+        record.log(at_s, f"learned 1 {text}", (node,))
     printed = read(record)
-    lines = {line.text: line for line in printed.logs.lines}
+    lines = {step.value: step.line for step in printed.decisions}
     for first, second in permutations("acbd", 2):
         assert printed.is_printed_before(lines[first], lines[second]) == ("acbd".index(first) < "acbd".index(second))
     assert not printed.is_printed_before(lines["b"], lines["b"])

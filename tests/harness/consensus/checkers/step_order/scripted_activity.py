@@ -92,7 +92,8 @@ class Scripted:
 
     def uncertainty(self):
         declared = Declaration(dict.fromkeys(NODES, ""), learned="")
-        record = ConsensusRecord(declared, SimpleNamespace(lines=self.lines), None, STARTED_NS)
+        record = ConsensusRecord(declared, SimpleNamespace(unsorted=lambda: self.lines), None, STARTED_NS)
+        record.printed = lambda _: self.steps
         agents = {"n1": "n1"} | {step.agent: step.line.node for step in self.steps}
         return ActivityUncertainty(record, self.timelines, agents, self.moments)
 
