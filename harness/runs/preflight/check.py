@@ -13,6 +13,7 @@ from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.linearizability.specified.invariants import KeyHistory, first_broken
 from harness.errors import UserError
+from harness.plugins.registry import plugin_for
 from harness.record.rows import RecordedRun
 from harness.record.store import link_latest, new_run_directory
 from harness.runs.preflight import comparison, failed_calls
@@ -36,7 +37,7 @@ from nemesis.plan import MILLISECOND, Plan
 DURATION_NS = 1500 * MILLISECOND
 RATE = 300.0
 APPLICATION_RATE = 25.0
-"""For each operation. A call of an application passes through several programs, and so costs far more."""
+"""For each operation. A call of an application, or through a replicated log, passes several programs and costs far more."""
 Note = Callable[[str], None]
 
 
@@ -71,7 +72,7 @@ def check_specification(description: Description, plan: Plan, backend: str, stor
 def _with_one_client(description: Description, plan: Plan) -> Plan:
     system = system_of(plan)
     rate = min(RATE, system.max_rate)
-    if trusted_names(system):
+    if trusted_names(system) or plugin_for(plan).checks_printed_lines:
         rate = min(rate, APPLICATION_RATE * len(description.operations))
     uses_final_reads = bool(description.history_invariants)
     load = replace(
