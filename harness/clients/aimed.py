@@ -15,7 +15,7 @@ from harness.record.aimed_reads import Moment
 from harness.workloads.workload import Request
 
 READS_PER_ABSENCE = 4
-"""The first changes that are acknowledged during an absence may still be those of the absent node."""
+"""So many may wait at a node that is away. The first changes during its absence may still be its own."""
 PAUSES_S = (0.02, 0.05, 0.1, 0.2, 0.4)
 """A node that has just restarted may not listen yet, and one that was just elected may not know it."""
 
@@ -27,8 +27,10 @@ class AimedRequests:
         self._clients = clients
         self._latest: tuple[Request, Any] | None = None
         """The change that was acknowledged last, and its answer."""
-        self._absent: dict[int, int] = {}
-        """The position of each node that is cut off or paused -> how many more reads it gets."""
+        self.absent: dict[int, int] = {}
+        """The position of each node that is cut off or paused -> how many more reads it gets at once."""
+        self._latest_threads: dict[tuple[int, Moment], threading.Thread] = {}
+        """Of the reads, by position and moment."""
         self._single_changes = 0
         clients.on_change = self._read_at_absent_nodes
 
@@ -38,10 +40,11 @@ class AimedRequests:
             return
         position = clients.numbers.index(node)
         if moment is Moment.ABSENT:
-            self._absent[position] = READS_PER_ABSENCE
+            self.absent[position] = READS_PER_ABSENCE
             return
-        self._absent.pop(position, None)
-        self._read(position, moment)
+        self.absent.pop(position, None)
+        if moment is not Moment.RESTARTED or not self._is_reading(position, moment):  # restarts can come in bursts
+            self._read(position, moment)
         if moment is Moment.ELECTED:
             self._change(position)
 
@@ -65,11 +68,17 @@ class AimedRequests:
         courier.close()
 
     def _read_at_absent_nodes(self, change: Request, answer: Any) -> None:
+        """Further reads follow one by one, because an old reply may let the node answer at any time."""
         self._latest = change, answer
-        for position, reads_left in list(self._absent.items()):
+        for position, reads_left in list(self.absent.items()):
             if reads_left > 0:
-                self._absent[position] = reads_left - 1
+                self.absent[position] = reads_left - 1
+            if reads_left > 0 or not self._is_reading(position, Moment.ABSENT):
                 self._read(position, Moment.ABSENT)
+
+    def _is_reading(self, position: int, moment: Moment) -> bool:
+        thread = self._latest_threads.get((position, moment))
+        return thread is not None and thread.is_alive()
 
     def _read(self, position: int, moment: Moment) -> None:
         clients = self._clients
@@ -80,7 +89,8 @@ class AimedRequests:
             read = reads[0] if reads else clients.workload.probe(position)
         if read is not None:
             self.sent[moment] += 1
-            self._send(position, read, () if moment is Moment.ABSENT else PAUSES_S)
+            pauses_s = () if moment is Moment.ABSENT else PAUSES_S
+            self._latest_threads[position, moment] = self._send(position, read, pauses_s)
 
     def _change(self, position: int) -> None:
         """The usual clients may still be waiting for the old leader, whose state this change makes stale."""
@@ -92,8 +102,10 @@ class AimedRequests:
         if change is not None:
             self._send(position, change, pauses_s=())
 
-    def _send(self, position: int, request: Request, pauses_s: tuple[float, ...]) -> None:
-        threading.Thread(target=self._ask, args=(position, request, pauses_s), name="aimed", daemon=True).start()
+    def _send(self, position: int, request: Request, pauses_s: tuple[float, ...]) -> threading.Thread:
+        thread = threading.Thread(target=self._ask, args=(position, request, pauses_s), name="aimed", daemon=True)
+        thread.start()
+        return thread
 
     def _ask(self, position: int, request: Request, pauses_s: tuple[float, ...]) -> None:
         clients = self._clients

@@ -8,6 +8,7 @@
 * With ``workload.pinned`` in the plan, each node also has a *pinned* client and a pinned reader. They never move, so a
   partitioned node still gets requests. If one blocks for too long, it keeps waiting and a new one takes its place. The
   load on the healthy side therefore resumes as soon as the system does, even if all roaming clients are still blocked.
+* With ``workload.stand_ins``, further roaming clients come while all others are blocked (``stand_ins.py``).
 * *Surge* clients add load on one node during the fault ``surge``. *Probe* clients send single requests for
   ``survey.py``, ``verifier.py`` and ``courier.py``. *Stream* clients keep a watch open (``streams.py``).
 
@@ -254,6 +255,18 @@ class BlackBoxClients:
                 blocked_ns = client.blocked_ns + waited_ns
                 self._add_client(client.index, node_index, client.role, client.rate, blocked_ns=blocked_ns)
 
+    def blocked_since_ns(self) -> int:
+        """Since when each roaming client and stand-in has been waiting for an answer. 0 if one is not."""
+        began_ns = [client.began_ns for client in list(self._clients) if client.roams and not client.replaced]
+        return max(began_ns, default=0) if all(began_ns) else 0
+
+    def add_stand_in(self, position: int) -> None:
+        self._add_client(self._roaming_count + position, position, "stand-in")
+
+    def _is_needless(self, client: Client) -> bool:
+        others = (other for other in list(self._clients) if other.roams and not other.replaced and other is not client)
+        return client.role == "stand-in" and not all(other.in_flight for other in others)
+
     @property
     def may_replace_clients(self) -> bool:
         return self.running and self.stuck_threads <= STUCK_MAX
@@ -380,6 +393,7 @@ class BlackBoxClients:
                 failing_s += pause_s
                 self._routing.redirect_surge(client)
                 self._routing.pause_after_failure(client, pause_s)
+            client.replaced |= self._is_needless(client)
         close(client.connection)
         if client.timed_out:
             with self.lock:
@@ -494,9 +508,9 @@ class BlackBoxClients:
             self.on_change(request, outcome.answer)
         client.blocked_ns = 0
         client.refusals = client.refusals + 1 if outcome.type == "fail" else 0
-        if outcome.type != "ok" and (client.role == "roaming" or self._retries.suspects_connection(client)):
+        if outcome.type != "ok" and (client.roams or self._retries.suspects_connection(client)):
             close(client.connection)
             client.connection = None
-            if client.role == "roaming":
+            if client.roams:
                 client.node_index += 1
         return outcome

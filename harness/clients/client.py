@@ -8,7 +8,7 @@ from harness.record.rows import OperationType
 from harness.workloads.workload import Backlog, Request
 from nemesis.draws import Draw
 
-Role = Literal["roaming", "pinned", "reader", "surge", "probe", "stream"]
+Role = Literal["roaming", "stand-in", "pinned", "reader", "surge", "probe", "stream"]
 NOT_IN_LOAD = -1
 """The index of a client whose operations the workload does not learn from."""
 
@@ -114,6 +114,10 @@ class Client:
     def has_own_loop(self) -> bool:
         """Whether another module than ``black_box.py`` runs it, and replaces it."""
         return self.role in ("probe", "stream")
+
+    @property
+    def roams(self) -> bool:
+        return self.role in ("roaming", "stand-in")
 
     @property
     def is_pinned(self) -> bool:

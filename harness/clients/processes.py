@@ -28,6 +28,7 @@ from harness.clients.rewrites import Rewrites
 from harness.clients.script import Script
 from harness.clients.side_loads import start_side_loads
 from harness.clients.size_trials import SizeTrials
+from harness.clients.stand_ins import StandIns
 from harness.clients.streams import start_streams
 from harness.clients.survey import start_survey
 from harness.clients.verifier import Verifier
@@ -91,6 +92,7 @@ class _Load:
         self._recent_reads = RecentReads(self._clients)
         self._duels = Duels(self._clients)
         self._aimed = AimedRequests(self._clients)
+        self._stand_ins = StandIns(self._clients)
         self._final_reads: FinalReads | None = None
         self._rewrites: Rewrites | None = None
         self._script = Script(self._clients) if plan.calls else None
@@ -201,6 +203,7 @@ class _Load:
 
     def poll(self) -> None:
         self._clients.poll()
+        self._stand_ins.poll(self._aimed.absent)
         self._verifier.poll()
         if self._rewrites is not None:
             self._rewrites.poll()

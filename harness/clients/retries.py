@@ -24,6 +24,11 @@ The limit is ``PATIENCE_LATENCIES`` times the mean latency if that is longer.
 PATIENCE_LATENCIES = 8
 
 
+def patience_ns(mean_latency_ns: float) -> float:
+    """A client that has waited for longer counts as blocked."""
+    return max(PATIENCE_NS, PATIENCE_LATENCIES * mean_latency_ns)
+
+
 class RetryPolicy:
     """``rate``: the load's operations per second."""
 
@@ -48,12 +53,11 @@ class RetryPolicy:
 
     def needs_successor(self, client: Client, waited_ns: int, mean_latency_ns: float) -> bool:
         """Whether a new client should take over from one whose operation has been in flight for ``waited_ns``."""
-        if client.replaced or client.role == "surge" or client.has_own_loop:
+        if client.replaced or client.role in ("surge", "stand-in") or client.has_own_loop:
             return False
         if client.timed_out:
             return True
-        patience_ns = max(PATIENCE_NS, PATIENCE_LATENCIES * mean_latency_ns)
-        return client.is_pinned and waited_ns > patience_ns + self._extra_patience_ns(client)
+        return client.is_pinned and waited_ns > patience_ns(mean_latency_ns) + self._extra_patience_ns(client)
 
     def _extra_patience_ns(self, client: Client) -> float:
         """Each replacement opens a connection, so they back off at a node that stays silent."""

@@ -14,9 +14,9 @@ from harness.failures.reproducing.variations import Paced
 from harness.failures.reproducing.waits import when_it_came
 from harness.systems.loading.from_plan import system_of
 from harness.text.times import planned_span
-from nemesis.faults import KINDS, Fault, Parameter, Trait, has_trait
+from nemesis.faults import Fault, Parameter, Trait, has_trait, only_delays
 from nemesis.faults.fault import LONGEST_NS, UNTIL_THE_END
-from nemesis.faults.messages import WITHIN
+from nemesis.faults.messages import ALL_CLIENTS, WITHIN
 from nemesis.plan import Pace, Plan, scaled
 from nemesis.plan.reproducer import NEVER, Wait
 from nemesis.strategies.consensus.time_scale import TimeScale
@@ -47,7 +47,9 @@ def at_pace(plan: Plan, pace: Pace, waits: Sequence[Wait]) -> Paced:
 def _late_messages(plan: Plan, scale: TimeScale) -> Fault | None:
     """A fault for a plan that delays no messages. It may fail by a close race between them, which any edit can shift."""
     model = planned_fault_model(plan)
-    if "delay" not in model.kinds or any(map(_only_delays, plan.faults)):
+    if "delay" not in model.kinds or any(
+        only_delays(fault.kind) for fault in plan.faults if not _is_for_clients(fault)
+    ):
         return None
     jitter_ns = min(LONGEST_NS, max(scale.spread_ns, LATENCIES_PER_JITTER * scale.pace.latency_ns))
     way = WITHIN if model.is_one_program else "both"
@@ -55,9 +57,8 @@ def _late_messages(plan: Plan, scale: TimeScale) -> Fault | None:
     return Fault("delay", "all", at_ns=0, duration_ns=UNTIL_THE_END, params=params, scenario="retest")
 
 
-def _only_delays(fault: Fault) -> bool:
-    on_messages = KINDS[fault.kind].on_messages
-    return on_messages is not None and on_messages.only_delays
+def _is_for_clients(fault: Fault) -> bool:
+    return fault.params.get("peer") == ALL_CLIENTS
 
 
 def _changes(plan: Plan, pace: Pace) -> list[float]:

@@ -66,6 +66,12 @@ def has_trait(kind: str, traits: Trait) -> bool:
     return kind in KINDS and KINDS[kind].has(traits)
 
 
+def only_delays(kind: str) -> bool:
+    """Whether it is a link fault under which each message still arrives, and only once."""
+    on_messages = KINDS[kind].on_messages if kind in KINDS else None
+    return on_messages is not None and on_messages.only_delays
+
+
 def words_for(kind: str) -> Words:
     return KINDS[kind].words if kind in KINDS else Words()
 

@@ -37,7 +37,7 @@ WHICH_LINKS: dict[str, ParameterSpec] = {
         "",
         about=(
             "affect only messages between the target and this node, or `clients` (which needs client_links_faulty in "
-            "the plan)"
+            "the plan, unless the fault only delays them)"
         ),
     ),
 }
@@ -193,7 +193,7 @@ def touched(agents: Sequence[AgentView], targets: Sequence[int], *, way: str, pe
     if way == WITHIN:
         return [(target, target) for target in targets]
     others = [view.id for view in agents if not peer or view.name == peer]
-    if clients and peer in ("", ALL_CLIENTS):
+    if peer == ALL_CLIENTS or (clients and not peer):
         others.append(CLIENTS)
     links: list[Link] = []
     for target, other in product(targets, others):

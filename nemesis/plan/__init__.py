@@ -47,6 +47,7 @@ _OMITTED_IF_UNUSED = (
     "workload.bound",
     "workload.malformed",
     "workload.pinned",
+    "workload.stand_ins",
     "workload.extras",
     "workload.examples",
     "workload.quick_ending",

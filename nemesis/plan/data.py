@@ -214,6 +214,8 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     That way, both sides of a partition get requests.
     """
+    stand_ins: bool = False
+    """With `system`: while all clients are blocked, add further ones, ever more rarely. That is cheaper than `pinned`."""
     extras: tuple[Literal["delete", "watch", "lease"], ...] = ()
     """With `system`: what the load adds to a register workload without options, if the client supports it."""
     examples: dict[str, list[Any]] = {}

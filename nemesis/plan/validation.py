@@ -19,6 +19,7 @@ from nemesis.faults import (
     ParameterSpec,
     Trait,
     kinds_with,
+    only_delays,
 )
 from nemesis.faults.clock_dates import date_ns
 from nemesis.faults.custom import CUSTOM
@@ -130,7 +131,7 @@ def problems(plan: Plan, members: Members, functions: Iterable[str]) -> Iterator
         yield from _observable(f"{where}.trigger", fault.trigger, black_box=not plugin.traces_protocol)
         if fault.params.get("peer") and fault.params.get("way") == WITHIN:
             yield f"{where}.params.peer: messages within a node have no peer; leave out peer or way"
-        if fault.params.get("peer") == ALL_CLIENTS and not plan.client_links_faulty:
+        if fault.params.get("peer") == ALL_CLIENTS and not (plan.client_links_faulty or only_delays(fault.kind)):
             yield (
                 f"{where}.params.peer: faults do not affect the clients' links by default; "
                 "set client_links_faulty to true"

@@ -22,7 +22,7 @@ INTERLUDES = (OPERATOR_STEP, WAIT_FOR_LEARNERS, MINORITY_DOWN)
 """The scenarios of the steps between two episodes. A plan numbers them as episodes too."""
 MAX_DRY_RUNS = 2
 """A search whose runs reach nothing new gets up to three times less of the campaign."""
-EPISODES_PER_STORM = 2
+EPISODES_PER_STORM = 3
 """In time, while both reach something new. The episodes have crashes and torn writes too."""
 FADING = 0.7
 """Each run multiplies the weight of the earlier ones by this, because a family's first episodes always find new states."""

@@ -68,6 +68,7 @@ TARGETS: dict[str, str] = {
     "learners": "the learners that have not printed the instance",
     "returning": "the agents that the previous stage took away",
     "others": "the agents of the author's role, except the author and those returning",
+    "untouched": "the agents of the author's role that no earlier stage took away",
     "sender": "the agent whose message the author had last received",
 }
 PROCESSES = "processes"

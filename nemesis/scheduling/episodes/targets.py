@@ -59,23 +59,24 @@ class StepTargets:
         away = list(dict.fromkeys(past.absent))
         already_away = len(away)
         for word in words_of(fault.target):
-            for party in by_preference(self._meant_by(_ONE_OF.get(word, word), step, past.returning)):
+            for party in by_preference(self._meant_by(_ONE_OF.get(word, word), step, past)):
                 if party not in away and party.node not in gone and self._may_hit(fault, party, away, gone):
                     away.append(party)
                     if word in _ONE_OF:
                         break
         return away[already_away:]
 
-    def _meant_by(self, word: str, step: PrintedStep, returning: list[Party]) -> list[Party]:
+    def _meant_by(self, word: str, step: PrintedStep, past: Past) -> list[Party]:
         ballots = self._ballots
         if word == "author":
             return [step.party]
         if word == "sender":
             return list(step.senders[:1])
         if word == "returning":
-            return returning
-        if word == "others":
-            return [party for party in ballots.with_peers([step.party]) if party not in (step.party, *returning)]
+            return past.returning
+        if word in ("others", "untouched"):
+            spared = (step.party, *past.returning) if word == "others" else past.taken
+            return [party for party in ballots.with_peers([step.party]) if party not in spared]
         if word == "learners":
             informed = ballots.authors(LEARNED, step.instance)
             return [party for party in ballots.with_peers(list(ballots.learners)) if party not in informed]

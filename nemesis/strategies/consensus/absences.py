@@ -7,6 +7,7 @@ In a *long outage*, the nodes beyond a declared quorum are down for longer than 
 """
 
 from collections.abc import Iterator
+from enum import Enum, auto
 
 from msgspec.structs import replace
 
@@ -24,12 +25,32 @@ from nemesis.tolerance.fault_model import named_nodes
 from nemesis.triggers.printed_steps import REPLY_AFTER_RETURN, STEP
 
 INSTANCES_IN_RUN = 300
-REPLIES = (2, 1, 3, 2, 1, 4)
-"""The lags take turns. A transfer mostly follows an early reply, but an election and a refused request may come first."""
+
+
+class Strike(Enum):
+    """What happens to a transfer."""
+
+    HELD = auto()
+    """It arrives when the others are a whole snapshot further."""
+    CUT = auto()
+    """The learner keeps a part of one snapshot until the sender has the next."""
+    RESTART = auto()
+
+
+STRIKES = (
+    (Strike.HELD, 1), (Strike.CUT, 1), (Strike.HELD, 2), (Strike.RESTART, 1), (Strike.HELD, 1), (Strike.CUT, 2),
+    (Strike.HELD, 3), (Strike.RESTART, 2), (Strike.HELD, 2), (Strike.CUT, 3), (Strike.HELD, 4), (Strike.RESTART, 3),
+)  # fmt: skip
+"""Each with the learner's reply at which it comes. The lags take turns.
+
+A transfer mostly follows an early reply, but an election and a refused request may come first.
+"""
+QUIET_UNITS = 4
 DOWN_SHARE = 0.8
-"""A node that was down has not raised its ballot, and gets no backlog of messages, so its transfer begins sooner."""
-RECEIVER_SHARE = 0.4
-RESTART_SHARE = 0.5
+"""A node that was down has not raised its ballot, and gets no backlog of messages, so its transfer begins sooner.
+
+Before a held transfer it is always killed. After a power cut, its peers would go on using their dead connections.
+"""
 DECISIONS_AFTER_TAKEOVER = 3
 _RETURNED = STEP + REPLY_AFTER_RETURN
 
@@ -55,8 +76,8 @@ def lags(run: Run, draw: Draw) -> list[Episode]:
 def lag(run: Run, instances: int, number: int, draw: Draw) -> Episode:
     """``number`` counts those of the run."""
     turn = run.progress.played.get(lag_name(instances), 0) + number
-    reply = REPLIES[turn % len(REPLIES)]
-    stages = enumerate(_lag(run, instances, reply, draw), 1)
+    strike, reply = STRIKES[turn % len(STRIKES)]
+    stages = enumerate(_lag(run, instances, strike, reply, draw), 1)
     faults = [replace(one, stage=at, scenario=lag_name(instances)) for at, stage in stages for one in stage]
     return Episode(faults, has_lag=True)
 
@@ -66,33 +87,41 @@ def _lengths(run: Run) -> list[int]:
     return shorter + [longest] * max(1, (INSTANCES_IN_RUN - sum(shorter)) // longest)
 
 
-def _lag(run: Run, instances: int, reply: int, draw: Draw) -> Iterator[Stage]:
+def _lag(run: Run, instances: int, strike: Strike, reply: int, draw: Draw) -> Iterator[Stage]:
     program, scale = run.program, run.program.scale
     faults = StageFaults(program, draw)
     may_crash = can_restart(program.model) and program.model.restarting == tuple(program.model.nodes)
     has_lagged = nth(instances, DECIDED)
     limit_ns = scale.patience_ns + instances * scale.unit_ns
-    if may_crash and draw() < DOWN_SHARE:
-        yield faults.downtime(DECIDED, "learners", has_lagged, limit_ns)
+    if may_crash and (strike == Strike.HELD or draw() < DOWN_SHARE):
+        absence = faults.downtime(DECIDED, "learners", has_lagged, limit_ns, prefers_kill=strike == Strike.HELD)
     else:
-        yield faults.cut(DECIDED, "learners", has_lagged, LOST, limit_ns)
+        absence = faults.cut(DECIDED, "learners", has_lagged, LOST, limit_ns)
+    yield absence + faults.more_writes(DECIDED, has_lagged, limit_ns)
 
     # Slow links keep the episode going until the reply, and widen the moment between two parts of a transfer.
     in_transfer = nth(reply, _RETURNED)
     slow = faults.slow_links(has_lagged, in_transfer, scale.reaction_ns, scale.patience_ns)
     if not slow:
         return
-    yield slow
-    if draw() < RECEIVER_SHARE:
-        if may_crash and draw() < RESTART_SHARE:
-            yield faults.restart(in_transfer, "author", between(draw, 0, 2 * scale.flight_ns))
-        else:  # it keeps a part of one snapshot until the sender has the next
-            yield faults.cut(in_transfer, "author", has_lagged, LOST, limit_ns)
+    # Without new values, the learner's first replies are all about catching up.
+    quiet = faults.held_requests(has_lagged, QUIET_UNITS * scale.unit_ns)
+    yield slow + [replace(fault, until=in_transfer) for fault in quiet]
+    if strike == Strike.RESTART and may_crash:
+        yield faults.restart(in_transfer, "author", between(draw, 0, 2 * scale.flight_ns))
+        return
+    writes = faults.more_writes(in_transfer, has_lagged, limit_ns)
+    if strike != Strike.HELD:
+        cut = faults.cut(in_transfer, "author", has_lagged, LOST, limit_ns)
+        yield delayed(cut + writes, between(draw, 0, scale.flight_ns // 2))
         return
 
-    # The sender still gets the reply. What it then sends arrives when the others are a whole snapshot further.
+    # The sender still gets the reply, so that it begins the transfer.
     mute = faults.cut(in_transfer, "sender", has_lagged, HELD, limit_ns)
-    deaf = faults.cut(in_transfer, "sender", has_lagged, LOST, limit_ns)
-    yield one_way(mute, "mute") + delayed(one_way(deaf, "deaf"), scale.flight_ns)
+    if may_crash and scale.pace.streams_only:  # after a cut, it would learn from its backlog
+        deaf = faults.downtime(in_transfer, "sender", has_lagged, limit_ns, prefers_kill=True)
+    else:
+        deaf = one_way(faults.cut(in_transfer, "sender", has_lagged, LOST, limit_ns), "deaf")
+    yield (one_way(mute, "mute") + delayed(deaf, scale.flight_ns) + delayed(writes, scale.pace.takeover_ns))
     # The learner is then the only witness of that time, so whatever the old transfer has cost it shows.
-    yield faults.cut(has_lagged, "proposer", nth(DECISIONS_AFTER_TAKEOVER, DECIDED), LOST)
+    yield faults.cut(has_lagged, "untouched", nth(DECISIONS_AFTER_TAKEOVER, DECIDED), LOST)

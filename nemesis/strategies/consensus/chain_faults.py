@@ -63,6 +63,8 @@ def episode_faults(
 
 def _needs_calm(chain: Chain) -> bool:
     """Whether the episode would miss while the agents are still recovering from the one before it."""
+    if chain.stops[0].point == Point.RENAME and not chain.has_lag:  # a recovery may replace files too
+        return True
     return any(stop.victim != Victim.NOBODY or stop.way == Way.RESTARTS for stop in chain.stops)
 
 
@@ -81,6 +83,8 @@ class _Episode:
         self._ends = [*self._triggers[1:], final_event(program, chain, draw)]
         self._snapshot_ns = PATIENCES_PER_SNAPSHOT * program.scale.patience_ns
         """The longest wait for a file to be replaced."""
+        self._all_replaced_ns = program.scale.flight_ns + program.scale.unit_ns // 2
+        """How long after the first node the others have usually replaced theirs."""
 
     def stages(self) -> Iterator[Stage]:
         if self._chain.has_lag:
@@ -141,7 +145,7 @@ class _Episode:
         if stop.way == Way.FOR_GOOD:
             return self._lasting_crash(trigger)
         if stop.point == Point.RENAME and stop.restart == Restart.ALL:  # the others must get to replace theirs
-            return []
+            return faults.held_requests(trigger, self._all_replaced_ns)
         if stop.way == Way.RESTARTS:
             is_chosen = stop.point == Point.QUORUM
             after_ns = self._scale.reaction_ns if is_chosen else 0
@@ -247,7 +251,7 @@ class _Episode:
             kind, _ = crash_at_write(self._program, prefers_kill=position > 0)
             return [Fault(kind, STEP + "author", trigger=trigger, duration_ns=MILLISECOND)]
         if stop.point == Point.RENAME and stop.restart == Restart.ALL:
-            return self._faults.restart(trigger, "author,others", self._scale.flight_ns + self._scale.unit_ns // 2)
+            return self._faults.restart(trigger, "author,others", self._all_replaced_ns)
         if stop.point == Point.RENAME:  # it may have more files to replace
             return self._faults.restart(trigger, "author", self._scale.flight_ns)
         # A step that was never answered may be forgotten, so the replies leave first.

@@ -40,6 +40,9 @@ _LOADS = (LIGHT, LIGHT, HEAVY, DENSE, LIGHT, HEAVY, LIGHT)
 _UNDER_DENSE_FAULTS = {LIGHT: HEAVY, NOISY: HEAVY, HEAVY: BRISK}
 """A crash needs writes under way, and a takeover needs a backlog."""
 _CRASHES = (True, True, False)
+_LATE_CLIENT_SHARES = (0, 0.1, 0.1, 0.03) * 4 + (0.1,)
+_SERVICE_CRASHES = (True,) * 8 + (False,)
+"""Most mistakes above the log need a restart or a snapshot."""
 _FORMING = (False, False, True, False, False)
 
 
@@ -84,6 +87,8 @@ class Circumstances(NamedTuple):
     turn_within: int | None = None
     """For one program, dense faults take whole runs. This counts them."""
     theme: Theme = Theme.BALLOTS
+    late_client_share: float = 0
+    """Of the requests and replies of a service's clients."""
 
     @property
     def is_dense(self) -> bool:
@@ -126,9 +131,11 @@ def circumstances_of(program: Program, seed: int, *, is_first: bool = False) -> 
         load = NOISY
     usual = Circumstances(
         load=load if load != DENSE or can_be_dense(program) else LIGHT,
-        has_crashes=in_turn(_CRASHES) or program.scale.pace.removal == "kill",
+        has_crashes=in_turn(_SERVICE_CRASHES if program.has_clients else _CRASHES)
+        or program.scale.pace.removal == "kill",
         links=links,
         forming_kinds=forming_kinds(program) if in_turn(_FORMING) else (),
+        late_client_share=in_turn(_LATE_CLIENT_SHARES),
     )
     if program.model.is_one_program:
         return _in_one_program(usual, program, seed)

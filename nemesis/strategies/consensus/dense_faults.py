@@ -13,6 +13,7 @@ from nemesis.faults import Fault, Parameter
 from nemesis.faults.fault import LONGEST_NS
 from nemesis.faults.partition import HELD, LOST
 from nemesis.plan import MILLISECOND
+from nemesis.strategies.consensus.late_answers import late_client_messages
 from nemesis.strategies.consensus.program import Program, can_restart
 from nemesis.strategies.consensus.stage_faults import Stage, StageFaults, on_links, one_way, with_holes
 from nemesis.strategies.consensus.stop_events import RENAMED, SENT, crash_at_write, nth
@@ -24,6 +25,7 @@ LOSSES = (0, 0.1, 0.3)
 DUPLICATES = (0, 0.1)
 LATE_SHARES = (0, 0.05, 0.3)
 LATE_UNITS = 7
+LATE_REPLIES = (0, 0.3, 0.6)
 JITTER_UNITS = (0.05, 0.1, 0.4)
 CRASH_SHARES = (0.7, 0.85, 0.95)
 """Of the strikes. The others cut links, or hold a node up."""
@@ -75,12 +77,17 @@ class _DenseEpisode:
         model = self._model
         jitter_ns = min(LONGEST_NS, self._ns(choice(self._draw, JITTER_UNITS)))
         yield from on_links(model, "delay", model.nodes, "in", delay_ns=0, jitter_ns=jitter_ns)
+        yield from late_client_messages(self._program, "out", self._late_replies())
         if self._program.scale.pace.streams_only:
             return
         late_ns = min(LONGEST_NS, self._ns(LATE_UNITS))
         yield from self._on_some_links("drop", LOSSES)
         yield from self._on_some_links("duplicate", DUPLICATES, jitter_ns=late_ns)
         yield from self._on_some_links("reorder", LATE_SHARES, jitter_ns=late_ns)
+
+    def _late_replies(self) -> float:
+        """Their clients retry after the crashes."""
+        return choice(self._draw, LATE_REPLIES) if self._program.has_clients else 0
 
     def _on_some_links(self, kind: str, shares: Sequence[float], **params: Parameter) -> Iterator[Fault]:
         model = self._model

@@ -36,6 +36,10 @@ class Program(NamedTuple):
     scale: TimeScale
     printed: Printed = Printed()
     operator: Operator = Operator()
+    has_clients: bool = False
+    """Whether its load waits for answers, which are checked."""
+    extra_rate: float = 0
+    """The writes a second that its clients may send beside the load."""
 
     @property
     def can_take_agents_away(self) -> bool:

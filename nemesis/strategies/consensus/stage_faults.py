@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from nemesis.draws import Draw, choice
 from nemesis.faults import Fault, Parameter
 from nemesis.faults.fault import LONGEST_NS, UNTIL_THE_END
-from nemesis.faults.messages import WITHIN
+from nemesis.faults.messages import ALL_CLIENTS, WITHIN
 from nemesis.faults.partition import IN_FLIGHT, LOST
 from nemesis.plan import MILLISECOND
 from nemesis.strategies.consensus.program import Program, can_restart
@@ -29,6 +29,7 @@ class StageFaults:
     def __init__(self, program: Program, draw: Draw) -> None:
         self._model = program.model
         self._scale = program.scale
+        self._extra_rate = program.extra_rate
         self._draw = draw
         self._crashes = [kind for kind in ("power", "power", "kill") if kind in program.model.kinds]
 
@@ -73,8 +74,26 @@ class StageFaults:
         params: dict[str, Parameter] = {"delay_ns": min(delay_ns, LONGEST_NS), "jitter_ns": 0, "way": "out"}
         return [Fault("delay", "all", trigger=trigger, until=until, duration_ns=limit_ns, params=params)]
 
-    def downtime(self, trigger: str, target: str, until: str, limit_ns: int) -> Stage:
-        kind = choice(self._draw, self._crashes)
+    def held_requests(self, trigger: str, length_ns: int) -> Stage:
+        """No new value arrives for so long. Its vote would store the ballot again, if a compaction has dropped it."""
+        if "delay" not in self._model.kinds:
+            return []
+        params: dict[str, Parameter] = {"delay_ns": min(length_ns, LONGEST_NS), "jitter_ns": 0}
+        params |= {"way": "in", "peer": ALL_CLIENTS}
+        return [Fault("delay", "all", trigger=trigger, duration_ns=length_ns, params=params)]
+
+    def more_writes(self, trigger: str, until: str, limit_ns: int) -> Stage:
+        """Half of a service's load is reads, and a long wait for decisions would mostly cost heartbeats."""
+        if not self._extra_rate:
+            return []
+        params: dict[str, Parameter] = {
+            "clients": 1,
+            "per_second": max(1, int(self._extra_rate / len(self._model.takers))),
+        }
+        return [Fault("surge", "all", trigger=trigger, until=until, duration_ns=limit_ns, params=params)]
+
+    def downtime(self, trigger: str, target: str, until: str, limit_ns: int, *, prefers_kill: bool = False) -> Stage:
+        kind = self._crashes[-1] if prefers_kill else choice(self._draw, self._crashes)
         return [Fault(kind, STEP + target, trigger=trigger, until=until, duration_ns=limit_ns)]
 
     def restart(self, trigger: str, target: str, after_ns: int, *, prefers_power: bool = False) -> Stage:

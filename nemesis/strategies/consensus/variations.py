@@ -19,6 +19,8 @@ from nemesis.strategies.consensus.program import Program, can_restart
 
 Change = Callable[[Chain, int], Chain | None]
 """It varies the stop at a position, and returns None if the variation makes no sense there."""
+ALL_RESTART_AFTER_FILE = Chain((Stop(Point.RENAME, restart=Restart.ALL),))
+"""No node is left to remind the others of what their compaction has dropped."""
 
 
 class Variation(NamedTuple):
@@ -100,10 +102,7 @@ def _at_file(point: Point, restart: Restart) -> Change:
 
 
 def _all_restart_after_file(chain: Chain, position: int) -> Chain | None:
-    """No node is left to remind the others of what their compaction has dropped."""
-    if len(chain.stops) > 1:
-        return None
-    return Chain((Stop(Point.RENAME, restart=Restart.ALL),))
+    return ALL_RESTART_AFTER_FILE if len(chain.stops) == 1 else None
 
 
 def _has_instances(program: Program) -> bool:

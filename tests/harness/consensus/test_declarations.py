@@ -103,10 +103,10 @@ def searches_of(*lines, costs=(1, 1), yields=(True, True), base="System"):
 @pytest.mark.parametrize(
     ("costs", "yields", "storms"),
     [
-        pytest.param((1, 1), (True, True), 8, id="a third"),
-        pytest.param((1, 5), (True, True), 3, id="storms cost more"),
-        pytest.param((1, 1), (True, False), 4, id="storms have run dry"),
-        pytest.param((1, 1), (False, True), 14, id="episodes have run dry"),
+        pytest.param((1, 1), (True, True), 6, id="a quarter"),
+        pytest.param((1, 5), (True, True), 2, id="storms cost more"),
+        pytest.param((1, 1), (True, False), 3, id="storms have run dry"),
+        pytest.param((1, 1), (False, True), 12, id="episodes have run dry"),
     ],
 )
 def test_searches_share_the_time_by_their_yield(costs, yields, storms):

@@ -1,5 +1,6 @@
 """One file gets the checks of the log and of the service, in the same runs."""
 
+import json
 import shutil
 from pathlib import Path
 
@@ -7,8 +8,12 @@ import pytest
 
 import harness
 from harness.backends.probe.abilities import why_no_virtual_time
+from harness.checkers.case import Case
+from harness.checkers.recording import Recording
 from harness.record.aimed_reads import IN_WORDS, Moment
+from harness.record.rows import RecordedRun
 from harness.runs.system_plan import PlanOptions, plan_for
+from nemesis.plan import MILLISECOND
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")]
 
@@ -17,9 +22,9 @@ import json, socket, sys
 from pathlib import Path
 from harness import {base}
 
-def ask(node, *request):
+def ask(node, *request, timeout=0.5):
     with socket.socket(type=socket.SOCK_DGRAM) as sock:
-        sock.settimeout(0.5)
+        sock.settimeout(timeout)
         sock.sendto(json.dumps(request).encode(), (node.address, 7000))
         return json.loads(sock.recv(65000))
 
@@ -33,6 +38,13 @@ class Writer:
 class Client(Writer):
     def read(self, key):
         return ask(self.first, "read", key)
+
+class Retrier(Client):
+    def write(self, key, value):
+        try:
+            ask(self.first, "write", key, value, timeout=0.1)
+        except TimeoutError:
+            super().write(key, value)
 
 class LocalReader(Writer):
     def read(self, key):
@@ -64,9 +76,10 @@ def connect(client):
     return f"def connect(self, node, cluster): return {client}(node, cluster.nodes[0])"
 
 
-def run_store(mistake, *lines, base="Consensus"):
+def run_store(mistake, *lines, base="Consensus", faults=(), **load):
     Path("store.py").write_text(STORE.format(base=base, mistake=mistake, lines="\n    ".join(lines)))
-    Path("plan.json").write_text('{"duration": "1s", "faults": [], "workload": {"clients": 2, "rate": 20}}')
+    plan = {"duration": "1s", "faults": faults, "workload": {"clients": 2, "rate": 20, **load}}
+    Path("plan.json").write_text(json.dumps(plan))
     return harness.run("store.py", plan="plan.json", backend="virtual")
 
 
@@ -124,6 +137,28 @@ def test_log_without_the_values_leaves_only_those_checks_out():
 
 def test_acknowledged_writes_can_be_waived():
     assert run_store("drops a write", connect("Writer"), "waived = ('acknowledged',)").verdict == "PASS"
+
+
+def test_late_replies_expose_a_retry_that_is_applied_twice():
+    params = {"peer": "clients", "way": "out", "probability": 0.5, "jitter": "200ms"}
+    late = [{"kind": "reorder", "target": "all", "at": "0s", "duration": "1s", "params": params}]
+    busy = {"clients": 6, "rate": 200, "keys": 1}
+    assert run_store("none", connect("Retrier"), **busy).verdict == "PASS"
+    assert run_store("none", connect("Client"), faults=late, **busy).verdict == "PASS"
+    assert run_store("none", connect("Retrier"), faults=late, **busy).verdict == "FAIL"
+
+
+@pytest.mark.parametrize("has_stand_ins", [False, True])
+def test_stand_ins_are_served_while_the_clients_wait_for_a_lost_answer(has_stand_ins):
+    params = {"peer": "clients", "way": "out", "delay": "2s", "limit": 2}
+    lost = [{"kind": "delay", "target": "all", "at": "100ms", "duration": "800ms", "params": params}]
+    result = run_store(
+        "none", connect("Client"), faults=lost, pinned=False, surveys_nodes=False, stand_ins=has_stand_ins
+    )
+    history = Recording(Case(RecordedRun(result.directory), result.plan)).history
+    hung_ns = max(operation.start_ns for operation in history if operation.type == "info")
+    served = [one for one in history if one.type == "ok" and 0 < one.start_ns - hung_ns < 400 * MILLISECOND]
+    assert bool(served) == has_stand_ins
 
 
 def test_strategies_keep_the_roles_and_the_shared_localhost():

@@ -367,8 +367,10 @@ def test_restart_at_a_replaced_file_comes_with_and_without_slow_links():
 
 
 def test_all_nodes_get_time_to_replace_their_files_before_they_restart():
-    [restart] = faults_of(ALL_RESTART_AT_RENAME)
+    held_requests, restart = faults_of(ALL_RESTART_AT_RENAME)
     assert restart.after_ns > program().scale.unit_ns // 2
+    assert held_requests.params["peer"] == "clients"
+    assert held_requests.params["delay_ns"] >= restart.after_ns
 
 
 def test_proposer_with_a_single_vote_restarts_at_once():
