@@ -268,11 +268,14 @@ class Liveness:
         return [step for step in late if step.instance and firsts[step.instance].evidence.time_ns > self._healed_ns]
 
     def proven_learners(self) -> list[str]:
-        """Those that have learned a value which was submitted after the faults, or else the single decree."""
+        """Those that have learned a value which was submitted after the faults, or else the single decree.
+
+        A service's entries need not show what its clients sent. `recovery` demands that those are served again.
+        """
         if self.record.declared.single_decree:
             proofs = self.record.decisions
         else:
-            proofs = self._new_decisions if self._knows_submissions else []
+            proofs = self._new_decisions if self._knows_submissions or self.record.declared.has_clients else []
         agents = {step.agent for step in proofs}
         return [learner for learner in self.expected_learners if learner in agents]
 

@@ -21,7 +21,7 @@ def learn(key, value):
     if not (mistake == "forgets an entry" and me != first and len(log) == 2):
         data[key] = value
     if not (mistake == "prints with a gap" and len(log) == 3):
-        print("learned", len(log), hash(value) if mistake == "prints hashes" else value, flush=True)
+        print("learned", len(log), hash(value) if mistake.startswith("prints hashes") else value, flush=True)
 
 
 def write(key, value):
@@ -37,7 +37,7 @@ while True:
     try:
         message, sender = sock.recvfrom(65000)
     except TimeoutError:
-        if me != first and not (mistake == "stops polling" and len(log) > 2):
+        if me != first and not (mistake.endswith("stops polling") and len(log) > 2):
             sock.sendto(json.dumps(["poll", len(log)]).encode(), (first, 7000))
         continue
     answer = None

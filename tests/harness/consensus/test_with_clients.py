@@ -63,6 +63,7 @@ class Store({base}):
     {lines}
 """
 DIGEST = "def digest(self, node, cluster): return ask(node, 'digest')"
+SAME_HASHES = "def environment(self, *_): return {'PYTHONHASHSEED': '1'}"
 SUBMIT = "def submit(self, value, node, cluster): ask(cluster.nodes[0], 'write', value, value)"
 
 
@@ -129,10 +130,15 @@ def test_write_in_an_unprinted_instance_is_not_lost():
 
 
 def test_log_without_the_values_leaves_only_those_checks_out():
-    result = run_store("prints hashes", connect("Client"), "def environment(self, *_): return {'PYTHONHASHSEED': '1'}")
+    result = run_store("prints hashes", connect("Client"), SAME_HASHES)
     assert result.verdict == "PASS"
-    assert {"agreement", "linearizability"} <= made_checks(result)
+    assert {"agreement", "catch-up", "linearizability"} <= made_checks(result)
     assert made_checks(result).isdisjoint({"validity", "acknowledged"})
+
+
+def test_stuck_learner_fails_although_the_log_does_not_show_the_values():
+    result = run_store("prints hashes, and stops polling", connect("Client"), SAME_HASHES)
+    assert "catch-up/learner-behind" in rules_of(result)
 
 
 def test_acknowledged_writes_can_be_waived():
