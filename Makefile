@@ -184,6 +184,7 @@ nightly-own-paxos:
 	@$(OWN_PAXOS) leaderless --floor 22
 	@$(OWN_PAXOS) leaderless --learners-only --floor 15
 	@$(OWN_PAXOS) coroutines --floor 2
+	@$(OWN_PAXOS) services --floor 9
 
 nightly-own-paxos-correct:
 	@$(OWN_PAXOS) correct

@@ -2,8 +2,9 @@
 
 `leader` has 16 mistakes in a Multi-Paxos with a leader, `leaderless` 23 in two other programs, `coroutines` 4 in one
 whose handlers overlap, and `raft` 6 in the example Raft server. A mistake counts if a rule of safety breaks within the
-budget, which includes the start and the trial. The programs of `correct` must have no finding. The campaigns are kept in
-store/own-paxos/.
+budget, which includes the start and the trial. `services` has 12 mistakes above the log, in a bank on Raft and in a store
+with leases; there, any violation counts. The programs of `correct` must have no finding. The campaigns and the edited
+programs are kept in store/own-paxos/.
 """
 
 import shutil
@@ -12,7 +13,7 @@ import click
 
 from benchmarks.children import ROOT
 from benchmarks.own_paxos.catalogue import GROUPS, Subject
-from benchmarks.own_paxos.searches import Campaign, search_all
+from benchmarks.own_paxos.searches import ANY_RULE, SAFETY, Campaign, search_all
 
 BUDGET_S = 60
 CORRECT_BUDGET_S = 300
@@ -23,6 +24,17 @@ def _can_run(subject: Subject) -> bool:
         click.echo(f"{subject.name} is skipped: install `{subject.runtime}`, and put it on the PATH")
         return False
     return True
+
+
+def _check_options(group: str, slower: str, learners_only: bool, queued_lines: bool) -> None:
+    if queued_lines and (slower != "1" or learners_only):
+        raise click.UsageError("--queued-lines goes with neither --slower nor --learners-only")
+    if learners_only and (slower != "1" or group == "correct"):
+        raise click.UsageError("--learners-only is for the groups with mistakes, at their usual speed")
+    if learners_only and group == "services":
+        raise click.UsageError("--learners-only is for mistakes in the log, and those of `services` are above it")
+    if queued_lines and group == "services":
+        raise click.UsageError("--queued-lines does not go with `services`; their unedited programs are in `correct`")
 
 
 @click.command(help=__doc__)
@@ -51,11 +63,9 @@ def main(
     floor: int,
     jobs: int,
 ) -> None:
-    if queued_lines and (slower != "1" or learners_only):
-        raise click.UsageError("--queued-lines goes with neither --slower nor --learners-only")
-    if learners_only and (slower != "1" or group == "correct"):
-        raise click.UsageError("--learners-only is for the groups with mistakes, at their usual speed")
+    _check_options(group, slower, learners_only, queued_lines)
     is_correct = group == "correct"
+    wanted = ANY_RULE if group == "services" else SAFETY
     budget = budget or (CORRECT_BUDGET_S if is_correct else BUDGET_S)
     subjects = [subject for subject in GROUPS[group] if not only or {subject.bug, subject.name} & set(only)]
     subjects = [subject for subject in subjects if slower == "1" or subject.is_scalable]
@@ -64,19 +74,25 @@ def main(
     if queued_lines:
         subjects = [subject.with_queued_lines() for subject in subjects if not subject.runtime]
     subjects = list(filter(_can_run, subjects))
+    for subject in subjects:
+        subject.plant()
     names = [f"{subject.name}{'-queued' if queued_lines else ''}" for subject in subjects]
     scores = []
     for seed in seeds:
         found = 0
         campaigns = [
-            Campaign([*subject.options(slower), f"--seed={seed}"], ROOT / f"store/own-paxos/{name}-{slower}-{seed}")
+            Campaign(
+                [*subject.options(slower), f"--seed={seed}"],
+                ROOT / f"store/own-paxos/{name}-{slower}-{seed}",
+                wanted=wanted,
+            )
             for name, subject in zip(names, subjects, strict=True)
         ]
         for name, searched in zip(names, search_all(campaigns, budget, jobs), strict=True):
             if not searched.rows:
                 raise click.ClickException(f"no run of {name} has ended; see its campaign.err in store/own-paxos/")
             click.echo(f"{name:36}{searched}")
-            found += bool(searched.rules) if is_correct else searched.is_unsafe
+            found += bool(searched.rules) if is_correct else searched.breaks(wanted)
         click.echo(f"seed {seed}: {found} of {len(subjects)} {'raised an alarm' if is_correct else 'found'}")
         scores.append(found)
     if min(scores) < floor:

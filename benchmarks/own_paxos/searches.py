@@ -20,6 +20,7 @@ from harness.ipc.children import die_with_parent
 
 POLL_S = 0.5
 SAFETY = ("agreement/", "validity/", "vote/", "promise/", "decision/")
+ANY_RULE = ("",)
 OWN_TORTURE = (sys.executable, "-m", "harness")
 
 
@@ -34,9 +35,8 @@ class Searched(NamedTuple):
     def rules(self) -> list[str]:
         return [row["rule"] for row in self.rows if row["rule"]]
 
-    @property
-    def is_unsafe(self) -> bool:
-        return any(rule.startswith(SAFETY) for rule in self.rules)
+    def breaks(self, prefixes: tuple[str, ...]) -> bool:
+        return any(rule.startswith(prefixes) for rule in self.rules)
 
     def __str__(self) -> str:
         outcomes = Counter(row["rule"] or row.get("undecided") for row in self.rows)
@@ -44,8 +44,14 @@ class Searched(NamedTuple):
         return f"{self.processor_s:4.0f} s {len(self.rows):4} runs  {outcome}"
 
 
-def search(options: Sequence[str], store: Path, budget_s: float, torture: Sequence[str] = OWN_TORTURE) -> Searched:
-    """Search until a rule of safety breaks, the command ends, or the processor time is used up."""
+def search(
+    options: Sequence[str],
+    store: Path,
+    budget_s: float,
+    torture: Sequence[str] = OWN_TORTURE,
+    wanted: tuple[str, ...] = SAFETY,
+) -> Searched:
+    """Search until a rule with a ``wanted`` prefix breaks, the command ends, or the processor time is used up."""
     shutil.rmtree(store, ignore_errors=True)
     store.mkdir(parents=True)
     command = [*torture, "simulate", "--jobs=1", "--runs=100000", "--shrink-for=0"]
@@ -56,7 +62,7 @@ def search(options: Sequence[str], store: Path, budget_s: float, torture: Sequen
         folder = ROOT if torture == OWN_TORTURE else store
         campaign = children.start(command, store / "campaign.err", cwd=folder, stdout=output)
         meter = _Meter(campaign.pid, store)
-        while searched.exit_code is None and not searched.is_unsafe:
+        while searched.exit_code is None and not searched.breaks(wanted):
             time.sleep(POLL_S)
             exit_code = campaign.poll()
             rows = _finished_runs(store)
@@ -74,9 +80,10 @@ class Campaign(NamedTuple):
     options: Sequence[str]
     store: Path
     torture: Sequence[str] = OWN_TORTURE
+    wanted: tuple[str, ...] = SAFETY
 
     def search(self, budget_s: float) -> Searched:
-        return search(self.options, self.store, budget_s, self.torture)
+        return search(self.options, self.store, budget_s, self.torture, self.wanted)
 
 
 def search_all(campaigns: Sequence[Campaign], budget_s: float, jobs: int) -> Iterator[Searched]:

@@ -9,20 +9,7 @@ from typing import NamedTuple
 
 from benchmarks.children import ROOT
 from benchmarks.own_paxos.catalogue import PROGRAMS
-
-
-class Edit(NamedTuple):
-    file: str
-    old: str
-    new: str
-    """It may contain `{amount}`."""
-
-    def apply(self, folder: Path, amount: float = 0) -> None:
-        path = folder / self.file
-        text = path.read_text()
-        if text.count(self.old) != 1:
-            raise ValueError(f"{self.file} no longer has exactly one {self.old!r}; update the edit")
-        path.write_text(text.replace(self.old, self.new.replace("{amount}", str(amount))))
+from benchmarks.own_paxos.edit import Edit
 
 
 def _before(file: str, line: str, *added: str) -> Edit:

@@ -48,7 +48,7 @@ def test_search_finds_a_leader_that_never_repeats_a_request(tmp_path):
 def test_searches_run_side_by_side_and_each_result_has_its_own_name(monkeypatch):
     both_have_begun = multiprocessing.get_context("fork").Barrier(2)
 
-    def search(options, store, budget_s, torture):
+    def search(options, store, budget_s, torture, wanted):
         both_have_begun.wait(timeout=60)
         return Searched([{"rule": "vote/x" if "coroutines" in store.name else ""}], budget_s)
 
