@@ -8,6 +8,7 @@ from harness.failures.explaining.clues import CERTAIN, DIRECT, Clue
 from harness.failures.explaining.learning import Entry
 from harness.failures.explaining.placing import Placing, identifiers_in
 from harness.failures.explaining.quoting import log_text
+from harness.failures.explaining.replies import sent_reply
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.traffic import IDLE_NS, arrival_ns
 from harness.text.lists import joined
@@ -57,10 +58,10 @@ class Instances:
         op = self.op
         if op.type != "ok" or op.node is None or not self._placing.is_logged(op):
             return None
-        reply = self._scene.subject.replies.get((op.process, op.seq))
-        node, time_ns = (reply.message.node, reply.message.time_ns) if reply else (op.node, op.time_ns)
-        is_learned = bool(self._ever) and self._ever[0].line.time_ns <= max(op.time_ns, time_ns + IDLE_NS)
-        return None if is_learned else (node, time_ns)
+        if self._ever and self._ever[0].line.time_ns <= op.time_ns + IDLE_NS:  # a node may print just after its reply
+            return None
+        reply = sent_reply(self._scene, op)
+        return (reply.node, reply.time_ns) if reply else (op.node, op.time_ns)
 
     # -- sentences
 
@@ -80,7 +81,7 @@ class Instances:
         if rival := self._rival():
             learned = f"{rival.line.node} learned `{log_text(rival.value)}` there at {instant(rival.line.time_ns)}"
             return f"{self.name} was accepted in instance {rival.instance}, but {learned}."
-        return "It is in no instance that a node has printed." if self.early_acknowledgement and not self._ever else ""
+        return "That call is in no instance." if self.early_acknowledgement and not self._ever else ""
 
     def _about_second_vote(self) -> str:
         """Whether the proposer could have known that the call was a repeat."""

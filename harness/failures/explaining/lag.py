@@ -56,7 +56,7 @@ class Lag:
         promised = (one for one in self._scene.learning.promised if one.line.time_ns <= self._answered_ns)
         last = {one.line.node: one.ballot for one in promised}
         own = last.get(self._node)
-        others = [f"{node}'s {ballot}" for node, ballot in sorted(last.items()) if ballot != own]
+        others = [f"{node}'s was {ballot}" for node, ballot in sorted(last.items()) if ballot != own]
         if own is None:
             return ""
         if not others:

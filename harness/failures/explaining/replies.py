@@ -47,6 +47,14 @@ def with_replies(scene: Scene) -> Subject:
     return dataclasses.replace(subject, run=run, violation=violation, replies=replies)
 
 
+def sent_reply(scene: Scene, op: Op) -> Message | None:
+    """Also for a call that is not part of the violation."""
+    known = scene.subject.replies.get((op.process, op.seq))
+    if known is None and op.type == "ok" and op not in scene.subject.operations:
+        return reply_to(scene, op)
+    return known.message if known else None
+
+
 def reply_to(scene: Scene, op: Op) -> Message | None:
     """None if no reply fits, or if replies of several nodes do."""
     requests = scene.traffic.sent_by(CLIENTS, op.start_ns, op.time_ns)
@@ -114,8 +122,8 @@ def _holds(value: Any, result: Any) -> bool:
 
 def reply_clue(scene: Scene, op: Op | None) -> list[Clue]:
     """The call's reply as it was sent, if it is known. Its stack says by which code."""
-    reply = scene.subject.replies.get((op.process, op.seq)) if op else None
+    reply = sent_reply(scene, op) if op else None
     if op is None or reply is None:
         return []
-    clue = scene.clue(CERTAIN, reply.message, f", in reply to the {operation_name(op.f)}")
+    clue = scene.clue(CERTAIN, reply, f", in reply to the {operation_name(op.f)}")
     return [clue._replace(event=replace(clue.event, is_key=True))]

@@ -1,6 +1,7 @@
 """The clients' data in a snapshot, and in which of it two snapshots differ."""
 
 from collections.abc import Iterator
+from itertools import takewhile
 from typing import Any, NamedTuple
 
 from harness.failures.explaining.decoding.framing import decode
@@ -8,7 +9,8 @@ from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.snapshots import Snapshot
 
 MAX_DEPTH = 6
-QUOTED_CHARACTERS = 70
+MAX_ITEMS = 4
+QUOTED_CHARACTERS = 90
 
 
 class Difference(NamedTuple):
@@ -41,7 +43,9 @@ def first_difference(scene: Scene, own: Snapshot, other: Snapshot) -> Difference
         return Difference("nothing", _quoted(scene, other_only[0]), set())
     words = _words(scene, own_only[0])
     counterpart = next((record for record in other_only if words & _words(scene, record)), None)
-    return Difference(_quoted(scene, own_only[0]), _quoted(scene, counterpart) if counterpart else "nothing", words)
+    if counterpart is None:
+        return Difference(_quoted(scene, own_only[0]), "nothing", words)
+    return Difference(_quoted(scene, own_only[0], counterpart), _quoted(scene, counterpart, own_only[0]), words)
 
 
 def _records(scene: Scene, snapshot: Snapshot) -> dict[str, Any]:
@@ -67,5 +71,23 @@ def _words(scene: Scene, record: Any) -> set[str]:
     return scene.subject.load_words_in(repr(record))
 
 
-def _quoted(scene: Scene, record: Any) -> str:
-    return f"`{scene.payloads.render([record], QUOTED_CHARACTERS)}`"
+def _innermost(record: Any) -> tuple[Any, Any]:
+    """The last name of a record's path, and its value."""
+    name = None
+    while isinstance(record, dict) and len(record) == 1:
+        ((name, record),) = record.items()
+    return name, record
+
+
+def _quoted(scene: Scene, record: Any, other: Any = None) -> str:
+    """A long list is quoted from where it differs from that of the ``other`` record."""
+    name, value = _innermost(record)
+    _, other_value = _innermost(other)
+    if isinstance(value, list) and len(value) > MAX_ITEMS:
+        pairs = zip(value, other_value if isinstance(other_value, list) else (), strict=False)
+        equal = len(list(takewhile(lambda pair: pair[0] == pair[1], pairs)))
+        first = min(equal, len(value) - MAX_ITEMS) if other is not None else len(value) - MAX_ITEMS
+        before = ["…"] if first else []
+        after = ["…"] if first + MAX_ITEMS < len(value) else []
+        value = [*before, *value[first : first + MAX_ITEMS], *after]
+    return f"`{scene.payloads.render([value if name is None else {name: value}], QUOTED_CHARACTERS)}`"

@@ -17,6 +17,8 @@ WRITING_NS = 20 * MILLISECOND
 """The writes of one snapshot lie within this time."""
 STORING_NS = SECOND
 """A node stores a snapshot within this time after it has arrived."""
+WORDS_OF_ONE_CALL = 2
+"""A file with only a key and its value may be an ordinary record."""
 _CHECKSUM = re.compile(rb"^[0-9a-fA-F]{4,64}\W?(?=[\[{])", re.MULTILINE)
 _TOKEN = re.compile(rb"\w+")
 
@@ -74,6 +76,8 @@ class Snapshots:
 
     def message_of(self, snapshot: Snapshot) -> Message | None:
         """The message from another node in which the snapshot has come."""
+        if len(self.words(snapshot.content)) <= WORDS_OF_ONE_CALL:
+            return None
         scene = self._scene
         start = scene.last_start(snapshot.node, snapshot.time_ns)
         since_ns = max(snapshot.time_ns - STORING_NS, start.time_ns if start else 0)

@@ -180,7 +180,16 @@ class Subject:
             sent = {str(op.value): op for op in reversed(self.run.history) if op.f == "write"} | self.writes
             return {value: sent[value] for value in self.violation.values[:MAX_VALUES] if value in sent}
         own = [(value, op) for op in self.blamed for value in _written_values(op) if self.writes[value] is op]
-        return dict(own[:MAX_VALUES])
+        return dict((self._miscounted() if self.mistake == Kind.UNEXPLAINED else own)[:MAX_VALUES])
+
+    def _miscounted(self) -> list[tuple[str, Op]]:
+        """The values that the violation names, and that the wrong result lacks or repeats."""
+        named = dict.fromkeys(word for word in words_in(self.violation.sentence) if word in self.writes)
+        others = [value for value in named if self.writes[value] is not self.answer]
+        return [(value, self.writes[value]) for value in others if self.times_returned(value) != 1]
+
+    def times_returned(self, value: str) -> int:
+        return words_in(str(self.answer.result)).count(value) if self.answer else 0
 
     @cached_property
     def differences(self) -> list[Difference]:

@@ -23,6 +23,7 @@ from harness.record.observations import Message
 from harness.text.times import instant
 
 MAX_JUMPS = 2
+MAX_EARLIER_CALLS = 40
 
 
 def follow_through_log(scene: Scene) -> Clues:
@@ -47,16 +48,30 @@ def _followed(scene: Scene, placing: Placing) -> Instances:
     ops = [*values.values(), *subject.blamed, *filter(None, [subject.answer])]
     candidates = [Instances(scene, placing, op) for op in ops]
     blamed = candidates[0]
-    if unlearned := [one for one in candidates if one.early_acknowledgement and not one.firsts]:
+    others = [] if values and blamed.firsts else _of_same_key(scene, placing)
+    if unlearned := [one for one in (*candidates, *others) if one.early_acknowledgement and not one.firsts]:
         return unlearned[0]
     returned = [one for one in candidates if one.value and one.value == subject.older_value]
     for older in returned:  # it has overwritten the newer value if it was learned again after that
         if len(older.firsts) > 1 and blamed.firsts and older.firsts[-1].line.time_ns >= blamed.firsts[0].line.time_ns:
             return older
     own = candidates[-1]
-    if own.op is subject.answer and len(blamed.firsts) < 2 and own.is_answered_from_memory():
-        return own
-    return blamed
+    if own.op is subject.answer and own.firsts and len(blamed.firsts) < 2:
+        is_refuted = bool(blamed.firsts) and blamed.firsts[0].line.time_ns > own.op.time_ns
+        if is_refuted or own.is_answered_from_memory():
+            return own
+    repeated = [one for one in others if len(one.firsts) > 1]
+    is_unexplained = subject.mistake == Kind.UNEXPLAINED and not values
+    return repeated[-1] if repeated and is_unexplained else blamed
+
+
+def _of_same_key(scene: Scene, placing: Placing) -> list[Instances]:
+    """The last calls before the wrong result. One that returned False may rightly be in no instance."""
+    answer = scene.subject.answer
+    if answer is None:
+        return []
+    earlier = [op for op in scene.subject.run.history if op.key == answer.key and op.time_ns < answer.time_ns]
+    return [Instances(scene, placing, op) for op in earlier[-MAX_EARLIER_CALLS:] if op.result is None or op.result]
 
 
 class _Follower:
@@ -101,25 +116,26 @@ class _Follower:
     def _is_missing(self) -> bool:
         """Whether the wrong result lacks the call, so that it is harmless if the call was in several instances."""
         subject = self._subject
-        if self._instances.op is subject.answer:
+        value = self._instances.value
+        if subject.answer is None or self._instances.op is subject.answer:
             return False
-        if subject.mistake:
+        if subject.mistake not in ("", Kind.UNEXPLAINED):
             return subject.mistake in (Kind.LOST, Kind.STALE)
-        return subject.answer is not None and self._instances.value != subject.older_value
+        return value not in ("", subject.older_value) and not subject.times_returned(value)
 
     def _add_instances(self, node: str | None) -> None:
         instances = self._instances
         self._clues.lines += instances.clues(node, self._answered_ns)
-        if node and instances.op is self._subject.answer and instances.is_answered_from_memory():
-            self._say(
-                instances.sentence(), instances.about_attempts(), f"{node} answered a retry that came after that."
-            )
+        sentences = [instances.sentence()]
+        if len(instances.firsts) > 1:
+            self._clues.lines += instances.repeat_clues()
+        attempts = instances.about_attempts()
+        if attempts and instances.firsts and node and instances.op is self._subject.answer:
+            sentences += [attempts, f"{node} answered a retry."]
             self._clues.lines += instances.request_clues(node, self._answered_ns)
         elif len(instances.firsts) > 1:
-            self._say(instances.sentence(), instances.about_attempts())
-            self._clues.lines += instances.repeat_clues()
-        else:
-            self._say(instances.sentence())
+            sentences.append(attempts)
+        self._say(*sentences)
 
     def _say(self, *sentences: str) -> None:
         if any(sentences):
@@ -129,7 +145,7 @@ class _Follower:
         scene = self._scene
         instances = self._instances
         lag = Lag(scene, self._jumps, answer, self._answered_ns)
-        is_repeat = self._subject.mistake == Kind.TWICE or instances.value == self._subject.older_value
+        is_repeat = self._subject.mistake == Kind.TWICE or len(instances.firsts) > 1
         due = instances.firsts[0] if instances.firsts else lag.furthest()
         jumps = self._follow_state(node, self._answered_ns)
         is_disk_involved = not is_repeat and any(jump.may_have_lost(instances.value) for jump in jumps)
@@ -150,7 +166,7 @@ class _Follower:
         while len(found) < MAX_JUMPS:
             jumps = self._jumps.of(node, since_ns, until_ns)
             if not jumps:
-                self._add_undisturbed(node, since_ns, until_ns)
+                self._add_undisturbed(node, until_ns)
                 found += self._earlier_suspect(node, since_ns)
                 break
             found.append(JumpLines(self._scene, jumps[-1]))
@@ -192,15 +208,16 @@ class _Follower:
             return jump.original.node, jump.original.time_ns
         return (jump.cause.node, jump.cause.time_ns) if isinstance(jump.cause, Message) else None
 
-    def _add_undisturbed(self, node: str, since_ns: int, until_ns: int) -> None:
+    def _add_undisturbed(self, node: str, until_ns: int) -> None:
         """The node has learned the call itself. Its own snapshots between two instances may have dropped something."""
         scene = self._scene
         learned = self._instances.at(node, until_ns)
         if not learned:
             return
         what = "it" if len(learned) == 1 else "each of them"
-        period = f"from {instant(since_ns)} to {instant(until_ns)}"
-        self._say(f"{node} learned {what} itself, and neither restarted nor installed a snapshot {period}.")
+        self._say(
+            f"{node} learned {what} itself, and then neither restarted nor installed a snapshot by {instant(until_ns)}."
+        )
         self._clues.lines += [scene.with_stack(DIRECT, entry.line) for entry in (learned[0], learned[-1])]
         if self._is_missing:
             self._clues.lines += self._instances.previous_of_client(learned[0])

@@ -1,4 +1,4 @@
-"""A list on the last node, to which the other one redirects. It mishandles the second item, as its setting says."""
+"""A list on the last node, to which the other one redirects. It mishandles some items, as its setting says."""
 
 import json
 import socket
@@ -35,7 +35,7 @@ while True:
         if me != leader:
             client.sendall(json.dumps({"go": leader}).encode())
         elif request[:1] == ["add"]:
-            if (flaw, request[1]) != ("drop", "item-2"):
+            if request[1] not in {"drop": ["item-2"], "scatter": ["item-2", "item-5", "item-9"]}.get(flaw, []):
                 apply(request[1])
             if (flaw, request[1]) == ("repeat", "item-2"):
                 checkpoint()
@@ -78,7 +78,7 @@ class Client:
 
 class Redirecting(System):
     nodes = 2
-    settings: ClassVar = {"flaw": ("repeat", "drop")}
+    settings: ClassVar = {"flaw": ("repeat", "drop", "scatter")}
     agreement: ClassVar = {"slot": r"slot (?P<key>\d+) holds (?P<value>.*)"}
 
     def command(self, node, cluster):

@@ -64,7 +64,18 @@ def test_own_snapshot_after_a_batch_of_entries_is_no_transfer(service):
     service.learn("n3", len(service.log))
     service.store("n3", service.state())
     service.read("n3", "r1", old)
-    assert "n3 learned it itself, and neither restarted nor installed" in summary(follow_through_log(service.scene()))
+    assert "n3 learned it itself, and then neither restarted nor installed" in summary(
+        follow_through_log(service.scene())
+    )
+
+
+def test_file_of_a_single_record_is_no_transfer(service):
+    old = service.write("r1")
+    record = {"r1": service.write("r1", MAJORITY)}
+    service.transfer("n1", "n3", record)
+    service.learn("n3", len(service.log))
+    service.read("n3", "r1", old)
+    assert "installed a snapshot from" not in summary(follow_through_log(service.scene()))
 
 
 def test_wrong_snapshot_is_followed_to_the_restart_of_its_maker(service):

@@ -103,3 +103,10 @@ def test_lines_of_a_repeated_value_have_the_stacks_that_printed_them(tmp_path):
     events = [event for event in explained(tmp_path, "repeat").events if "holds item-2" in event.text]
     assert [event.stack[0].function for event in events] == ["apply", "apply"]
     assert events[0].stack[1].line < events[1].stack[1].line
+
+
+@pytest.mark.slow
+def test_result_that_no_single_mistake_explains_is_followed_by_a_value_that_it_lacks(tmp_path):
+    explanation = explained(tmp_path, "scatter")
+    assert explanation.headline.startswith("Wrong result")
+    assert explanation.summary[0].startswith("n2 answered the call with item-2 ")
