@@ -162,5 +162,5 @@ ROWS = (
     Row("bundle-instances", "instances", 2, 1000, _on_run("bundle"), CLI + API, _disagreement),
     Row("profile-duration", "seconds", 2, 5, _profile, CLI),
     Row("bisect-commits", "commits", 3, 2, _bisect, CLI, _project_with_bug),
-    Row("gate-instances", "instances", 2, 100, _gate, CLI, evidence="costs: steady load"),
+    Row("gate-instances", "instances", 2, 1000, _gate, CLI, evidence="costs: steady load"),
 )
