@@ -46,6 +46,8 @@ STRIKES = (
 A transfer mostly follows an early reply, but an election and a refused request may come first.
 """
 QUIET_UNITS = 4
+FIRST_LAG_AT = 16
+"""The learner then has a state that the snapshot must replace."""
 DOWN_SHARE = 0.8
 """A node that was down has not raised its ballot, and gets no backlog of messages, so its transfer begins sooner.
 
@@ -77,7 +79,8 @@ def lag(run: Run, instances: int, number: int, draw: Draw) -> Episode:
     """``number`` counts those of the run."""
     turn = run.progress.played.get(lag_name(instances), 0) + number
     strike, reply = STRIKES[turn % len(STRIKES)]
-    stages = enumerate(_lag(run, instances, strike, reply, draw), 1)
+    begin = DECIDED if number else nth(FIRST_LAG_AT, DECIDED)
+    stages = enumerate(_lag(run, begin, instances, strike, reply, draw), 1)
     faults = [replace(one, stage=at, scenario=lag_name(instances)) for at, stage in stages for one in stage]
     return Episode(faults, has_lag=True)
 
@@ -87,17 +90,17 @@ def _lengths(run: Run) -> list[int]:
     return shorter + [longest] * max(1, (INSTANCES_IN_RUN - sum(shorter)) // longest)
 
 
-def _lag(run: Run, instances: int, strike: Strike, reply: int, draw: Draw) -> Iterator[Stage]:
+def _lag(run: Run, begin: str, instances: int, strike: Strike, reply: int, draw: Draw) -> Iterator[Stage]:
     program, scale = run.program, run.program.scale
     faults = StageFaults(program, draw)
     may_crash = can_restart(program.model) and program.model.restarting == tuple(program.model.nodes)
     has_lagged = nth(instances, DECIDED)
     limit_ns = scale.patience_ns + instances * scale.unit_ns
     if may_crash and (strike == Strike.HELD or draw() < DOWN_SHARE):
-        absence = faults.downtime(DECIDED, "learners", has_lagged, limit_ns, prefers_kill=strike == Strike.HELD)
+        absence = faults.downtime(begin, "learners", has_lagged, limit_ns, prefers_kill=strike == Strike.HELD)
     else:
-        absence = faults.cut(DECIDED, "learners", has_lagged, LOST, limit_ns)
-    yield absence + faults.more_writes(DECIDED, has_lagged, limit_ns)
+        absence = faults.cut(begin, "learners", has_lagged, LOST, limit_ns)
+    yield absence + faults.more_writes(begin, has_lagged, limit_ns)
 
     # Slow links keep the episode going until the reply, and widen the moment between two parts of a transfer.
     in_transfer = nth(reply, _RETURNED)

@@ -131,6 +131,12 @@ def test_storms_keep_to_the_declared_links_and_clocks():
     assert excluded(base="Consensus").isdisjoint({"power", "sync_error"})
 
 
+def test_episodes_of_a_service_also_delete_keys():
+    plans = [plan_with(LEARNED, CLIENT, seed=seed, pace=PACE, progress=Progress(runs=1)) for seed in range(8)]
+    assert not any(plan.storm for plan in plans)
+    assert {plan.workload.extras for plan in plans} == {(), ("delete",)}
+
+
 def episodes_with(*lines, seeds=range(12)):
     return [plan_with(LEARNED, VOTES, SUBMIT, *lines, seed=seed, pace=PACE).faults for seed in seeds]
 
