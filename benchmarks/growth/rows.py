@@ -60,6 +60,11 @@ def _built_in(seconds: int, folder: Path) -> Use:
     return Use("run", {"backend": "simulator", "faults": "kill", "duration": f"{seconds}s", "seed": 1})
 
 
+def _calm_built_in(seconds: int, folder: Path) -> Use:
+    """The number of generated faults is not proportional to the duration, and so neither is the work with them."""
+    return Use("run", {"backend": "simulator", "faults": "none", "duration": f"{seconds}s", "seed": 1})
+
+
 def _real_time(rate: int, folder: Path) -> Use:
     return Use(
         "run", {"system": my_store.__file__, "nodes": 1, "faults": "none", "duration": "4s", "rate": rate, "seed": 1}
@@ -86,7 +91,7 @@ def _campaign(runs: int, folder: Path) -> Use:
 
 
 def _built_in_campaign(seconds: int, folder: Path) -> Use:
-    return Use("simulate", {"strategy": "torture", "duration": f"{seconds}s", "runs": 1, "jobs": 1, "seed": 1})
+    return Use("simulate", {"strategy": "no-faults", "duration": f"{seconds}s", "runs": 1, "jobs": 1, "seed": 1})
 
 
 def _history(operations: int, folder: Path) -> Use:
@@ -136,7 +141,7 @@ ROWS = (
     Row("simulate-runs", "runs", 1, 1, _campaign, CLI),
     Row("simulate-built-in", "seconds", 1, 10, _built_in_campaign, API + PYTEST),
     Row("check-history", "operations", 10, 80_000, _history, CLI + API),
-    Row("check-built-in", "seconds", 1, 10, _on_run("check"), API, _built_in),
+    Row("check-built-in", "seconds", 1, 25, _on_run("check"), API, _calm_built_in),
     Row("report-built-in", "seconds", 1, 10, _on_run("report"), CLI, _built_in, has_pictures=True),
     Row("replay-instances", "instances", 2, 1000, _on_run("replay"), CLI + API, _disagreement),
     Row("explain-instances", "instances", 2, 1000, _on_run("explain"), CLI + API, _disagreement),
