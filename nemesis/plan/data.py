@@ -351,7 +351,7 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     A ``storm`` always sets it.
     """
     end_early: bool = False
-    """With `storm`, generate no more episodes once the run has a violation.
+    """With `storm` or `max_calls`, begin no more episodes once the run has a violation.
 
     With any plan, do not wait for the final reads of a node that has exited. Generated plans set it.
     """
@@ -388,6 +388,8 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
 
     A recovery that takes longer than the system's `recovery_s` may cost as many. If it needs more, it is inconclusive.
     """
+    restart_calls: int = 0
+    """Each restart of a node counts as so many further calls towards `max_calls`."""
     outlasts_episodes: bool = False
     """The load goes on when the plan's episodes are over. A search sets it if you give `--duration`."""
 

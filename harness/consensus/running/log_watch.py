@@ -16,18 +16,21 @@ from harness.consensus.checkers.printed_record import REDIRECTED_NOTE
 from harness.consensus.checkers.quiet_periods import TCP_NOTE
 from harness.consensus.fault_model import admits_storms, fault_model
 from harness.consensus.missing_declarations import missing_declarations
+from harness.consensus.running.early_violation import EarlyViolation
 from harness.consensus.running.members import Members
 from harness.consensus.system import CATCH_UP, NOTE, PROGRESS, Declaration, load_hook
 from harness.consensus.trial import pace
 from harness.errors import UserError
 from harness.ipc import procfs
 from harness.plugins.registry import plugin_for, plugin_of
-from harness.record.rows import RecordedRun
+from harness.record.rows import FaultEvent, RecordedRun
+from harness.runs import early_end
 from harness.runs.lifecycle import Lifecycle, validate_system
 from harness.runs.run import Run
 from harness.systems.loading.from_plan import system_of, system_used
 from harness.systems.loading.hooks import client_nodes, client_roles
 from harness.systems.printed_log import LOG_MEMBERS
+from nemesis.faults import Trait, has_trait
 from nemesis.faults.children import children_of
 from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.recovery.deadline import Deadline
@@ -74,9 +77,12 @@ class LogWatch:
         run.scheduler.nodes.crash_stop.update(crash_stop)
         self._members = Members(run)
         run.fault_listeners.append(self._members.follow_fault)
+        run.fault_listeners.append(self._count_restarts)
+        self._restarts = 0
         self._gone: set[int] = set()
         """The nodes that are down for good."""
         self.probing_ns = probing_ns(run.plan, len(client_nodes(self._system, self._cluster)))
+        self._early_violation = EarlyViolation()
         self._polled_grid = 0
         self._has_noted_tcp = False
         self._calls_before_load = 0
@@ -161,9 +167,9 @@ class LogWatch:
     # -- the faults
 
     def should_end_early(self) -> bool:
-        """Whether the episodes are over or stuck, all programs have ended, or the load has cost enough.
+        """Whether the episodes are over or stuck, all programs have ended, the load has cost enough, or a rule is broken.
 
-        It looks at the last two only on the grid, whose times are the same in every replay.
+        It looks at the last three only on the grid, whose times are the same in every replay.
         """
         virtual = self._run.plan.virtual
         scheduler = self._run.scheduler
@@ -174,7 +180,23 @@ class LogWatch:
             return False
         self._polled_grid = grid
         self.avoid_dead_nodes()
-        return len(self._gone) == len(self._run.names) or self._calls() - self._calls_before_load > virtual.max_calls
+        calls = self._calls() - self._calls_before_load
+        is_spent = 0 < virtual.max_calls < calls + self._restarts * virtual.restart_calls
+        return len(self._gone) == len(self._run.names) or is_spent or self._has_violation(calls)
+
+    def _count_restarts(self, row: FaultEvent) -> None:
+        if row.edge == "end" and has_trait(row.kind, Trait.RESTARTS):
+            self._restarts += len(row.targets)
+
+    def _has_violation(self, calls: int) -> bool:
+        run = self._run
+        if not (run.ends_early and self._early_violation.is_due(calls)):
+            return False
+        with run.watchdog.paused():
+            rule = self._early_violation.broken_rule(self.case(), calls)
+        if rule:
+            run.note(early_end.NOTE, (), {"rule": rule})
+        return bool(rule)
 
     def avoid_dead_nodes(self) -> None:
         for number in sorted(self._run.scheduler.nodes.gone() - self._gone):

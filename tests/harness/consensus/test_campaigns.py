@@ -1,14 +1,17 @@
 """Whole campaigns of a Consensus: their circumstances, and what they remember."""
 
+import shutil
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 import harness
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.record.search_files import read_search
 from harness.record.situations import REPLACED_FILES
 from harness.record.store import load_plan_or_run
+from harness.runs.execute import execute
 from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.plan import Pace
 from nemesis.strategies.explored import Progress
@@ -18,6 +21,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(why_no_virtual_time()), 
 
 GREETING = Path(__file__).with_name("greeting_system.py")
 WITH_VOTES = Path(__file__).parents[3] / "benchmarks/schedules/example_with_votes.py"
+EXAMPLE = Path(harness.__file__).parent / "examples/own_paxos"
 FORMING = "faults while the cluster forms"
 
 
@@ -30,6 +34,24 @@ def test_fault_from_the_first_instant_splits_an_election_at_the_start(tmp_path):
     [failed] = result.failed_runs
     assert failed.violations[0].rule == "agreement/two-values"
     assert any(fault.while_forming for fault in load_plan_or_run(Path(failed.directory))[0].faults)
+
+
+@pytest.mark.sampled
+def test_run_ends_soon_after_its_violation(tmp_path):
+    shutil.copytree(EXAMPLE, tmp_path / "example")
+    agents = tmp_path / "example/agents.py"
+    agents.write_text(agents.read_text().replace("max(votes)[1] if votes else self.pending[0]", "self.pending[0]"))
+    options = PlanOptions(str(tmp_path / "example/my_paxos.py"), seed=2, virtual=True, progress=Progress(runs=1))
+    plan = plan_for(options)
+
+    def failed_run(*, end_early):
+        varied = replace(plan, virtual=replace(plan.virtual, end_early=end_early))
+        results = execute(varied, tmp_path, backend="virtual", report=False).results
+        assert results.violations[0].rule == "agreement/two-values"
+        return results
+
+    assert plan.virtual.end_early
+    assert failed_run(end_early=True).environment["calls"] < 0.8 * failed_run(end_early=False).environment["calls"]
 
 
 @pytest.mark.sampled
