@@ -41,6 +41,7 @@ KILL_SHARE = 0.5
 LAG = (2, 5)
 LONG_LAG = (20, 30)
 """In instances: enough to pass a snapshot of a program that has made one in the trial."""
+LONG_REIGN = (10, 18)
 LONG_LAG_SHARE = 0.3
 PATIENCES_PER_SNAPSHOT = 4
 SLOW_LINK_UNITS = 0.5
@@ -79,6 +80,8 @@ class _Episode:
         self._has_long_lag = chain.has_lag and program.scale.pace.renames and draw() < LONG_LAG_SHARE
         if chain.has_lag:
             skipped_instances += between(draw, *(LONG_LAG if self._has_long_lag else LAG))
+        if chain.has_long_reign:
+            skipped_instances += between(draw, *LONG_REIGN)
         self._triggers = stop_triggers(program, chain, skipped_instances, draw)
         self._ends = [*self._triggers[1:], final_event(program, chain, draw)]
         self._snapshot_ns = PATIENCES_PER_SNAPSHOT * program.scale.patience_ns

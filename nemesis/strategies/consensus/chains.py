@@ -95,12 +95,15 @@ class Chain(NamedTuple):
     has_lag: bool = False
     """Whether an acceptor misses some instances before the first stop, and returns there."""
     ending: Ending = Ending.AT_ONCE
+    has_long_reign: bool = False
+    """Whether many instances are decided in one ballot before the first stop."""
 
     def __str__(self) -> str:
         """It is the ``scenario`` of the episode's faults."""
         lag = "an acceptor lags; " if self.has_lag else ""
+        reign = "after a long reign, " if self.has_long_reign else ""
         ending = f"{BEFORE_ENDING}{self.ending.value}" if self.ending.value else ""
-        return f"{lag}stop at {', then '.join(map(str, self.stops))}{ending}"
+        return f"{lag}{reign}stop at {', then '.join(map(str, self.stops))}{ending}"
 
     @property
     def points(self) -> list[Point]:

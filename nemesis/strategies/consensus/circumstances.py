@@ -69,8 +69,18 @@ class Theme(Enum):
     LONG_OUTAGE = "long absence"
 
 
-_THEMES = {2: Theme.LAGS, 3: Theme.IDLE_ABSENCE, 5: Theme.LAGS, 9: Theme.LAGS, 11: Theme.LONG_OUTAGE}
-"""By the run's place in the period."""
+_THEMES = {
+    2: Theme.LAGS,
+    3: Theme.IDLE_ABSENCE,
+    6: Theme.IDLE_ABSENCE,
+    7: Theme.LAGS,
+    9: Theme.LAGS,
+    11: Theme.LONG_OUTAGE,
+}
+"""By the run's place in the period. The idle absence is played only once, and no theme displaces a dense load.
+
+The places of the lags differ in the period of the crashes, so that they do not all displace the same kind of run.
+"""
 
 
 class Circumstances(NamedTuple):
@@ -157,7 +167,7 @@ def _in_one_program(usual: Circumstances, program: Program, seed: int) -> Circum
 def with_theme(usual: Circumstances, program: Program, seed: int, progress: Progress) -> Circumstances:
     """Keeps a learner away for long. That needs a load that the harness sets, and others that go on."""
     theme = _THEMES.get(seed % THEME_PERIOD)
-    if not progress.runs:
+    if not progress.runs or usual.is_dense:
         return usual
     if theme == Theme.LONG_OUTAGE and _may_be_absent_for_long(program):
         return Circumstances(NOISY, theme=theme)

@@ -49,7 +49,7 @@ def _with_ending(program: Program, chain: Chain, draw: Draw) -> Chain:
     last = chain.stops[-1]
     if last.way != Way.AWAY or last.victim == Victim.NOT_STORED or last.point in FILE_POINTS:
         return chain
-    endings = [Ending.AT_ONCE, Ending.AT_ONCE, Ending.LATE]
+    endings = [] if chain.has_long_reign else [Ending.AT_ONCE, Ending.AT_ONCE, Ending.LATE]
     if not program.printed.single_decree:  # these two last until later instances have been decided
         endings += [Ending.UNINFORMED, Ending.RESTARTED] if can_restart(program.model) else [Ending.UNINFORMED]
     return chain._replace(ending=choice(draw, endings))

@@ -59,6 +59,11 @@ def _lag(chain: Chain, position: int) -> Chain | None:
     return None if position else chain._replace(has_lag=True)
 
 
+def _long_reign(chain: Chain, position: int) -> Chain | None:
+    """The deposed leader then has many entries to compare, and some that nobody else has."""
+    return None if position or chain.points[0] != Point.VOTE else chain._replace(has_long_reign=True)
+
+
 def _late_reply(chain: Chain, position: int) -> Chain | None:
     """The reply arrives at the last stop, where the proposer must be able to hear it."""
     last = len(chain.stops) - 1
@@ -170,6 +175,7 @@ WITHOUT_CRASHES = (
         weight=2,
         is_fragile=True,
     ),
+    Variation("long reign", _long_reign, (_has_instances, _has_stable_leader), weight=3, is_fragile=True),
     Variation("lag", _lag, (_has_instances,), weight=2),
     Variation("replaced file", _at_file(Point.RENAME, Restart.NOBODY), (_renames,), is_fragile=True),
 )

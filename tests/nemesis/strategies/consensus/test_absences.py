@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from nemesis.plan import MILLISECOND, SECOND, Pace
 from nemesis.strategies.consensus.circumstances import (
+    DENSE,
     THEME_PERIOD,
     Circumstances,
     Theme,
@@ -50,6 +51,11 @@ def themes(program, progress, first_seed=0):
 )
 def test_each_period_has_the_themes_that_apply(printed, progress, expected):
     assert themes(Program(THREE_REPLICAS, SCALE, printed), progress, first_seed=2701) == expected
+
+
+def test_no_theme_displaces_a_dense_load():
+    dense = Circumstances(DENSE)
+    assert all(with_theme(dense, WITH_SNAPSHOTS, seed, LATER) == dense for seed in range(THEME_PERIOD))
 
 
 @pytest.mark.parametrize(

@@ -189,7 +189,7 @@ def test_voters_restart_only_after_their_replies_have_left():
 
 @pytest.mark.parametrize(
     ("one", "skipped", "least"),
-    [(chain(VOTE), 4, 5), (chain(VOTE, has_lag=True), 0, 3)],
+    [(chain(VOTE), 4, 5), (chain(VOTE, has_lag=True), 0, 3), (chain(VOTE, has_long_reign=True), 0, 11)],
 )
 def test_instances_pass_before_the_first_stop(one, skipped, least):
     [absence] = matching(faults_of(one, skipped_instances=skipped), AWAY, ALL, ":vote")

@@ -73,7 +73,7 @@ def test_program_loses_only_the_variations_that_need_what_it_lacks(limited, lost
 
 
 def test_variations_for_a_stable_leader_need_one():
-    only_with_leader = {"no promise to a leader", "first vote is not stored"}
+    only_with_leader = {"no promise to a leader", "long reign", "first vote is not stored"}
     assert offered(program(WITH_LEADER)) - offered(program()) == only_with_leader
 
 
@@ -89,6 +89,8 @@ RENAME = Stop(Point.RENAME)
         ("halves", chain(VOTE, QUORUM), [chain(VOTE, Stop(Point.QUORUM, company=Company.HALF))]),
         ("lag", chain(VOTE, QUORUM), [chain(VOTE, QUORUM, has_lag=True)]),
         ("lag", chain(VOTE, has_lag=True), []),
+        ("long reign", chain(VOTE, QUORUM), [chain(VOTE, QUORUM, has_long_reign=True)]),
+        ("long reign", chain(QUORUM), []),
         ("late reply", chain(VOTE, VOTE, VOTE), [chain(Stop(Point.VOTE, victim=Victim.LATE_REPLY), VOTE, MUTE_VOTE)]),
         ("late reply", chain(VOTE, VOTE, PROMISES), []),
         ("late reply", chain(VOTE, QUORUM, VOTE), []),
