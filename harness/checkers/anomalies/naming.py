@@ -38,6 +38,7 @@ DUPLICATE = "Duplicate"
 
 DIVERGENCE = "Divergence"
 SPLIT_BRAIN = "Split brain"
+BOTH_SIDES = "; both sides of a partition accepted writes"
 GARBAGE = "Garbage read"
 
 _BY_RULE = {
@@ -320,7 +321,7 @@ class Explainer:
         if appears_again:
             text = _describe_miss(key, miss)
             if split:
-                return Explanation(SPLIT_BRAIN, f"{text}; both sides of a partition accepted writes", [newer, read])
+                return Explanation(SPLIT_BRAIN, f"{text}{BOTH_SIDES}", [newer, read])
             return Explanation(STALE, text, [newer, read])
         if self._is_final(read) or (self._could_be_lost(miss) and self._stays_missing(key, miss)):
             miss = next(filter(self._could_be_lost, key.later_misses(miss)), miss)
@@ -389,13 +390,23 @@ class Explainer:
             apart = len(fault.groups) > 1 and not same_side
             if not apart or not fault.start_ns <= one.time_ns <= fault.end_ns:
                 continue
-            inside = (op for op in run.history if fault.start_ns < op.start_ns <= op.time_ns < fault.end_ns)
+            inside = [op for op in run.history if fault.start_ns < op.start_ns <= op.time_ns < fault.end_ns]
             writers = {op.node for op in inside if op.type == "ok" and _writes(op)}
             until_ns = fault.end_ns + _FAILOVER_NOTICED_NS
             failover = not run.leaders or any(fault.start_ns < time_ns < until_ns for time_ns, _ in run.leaders)
-            if failover and {one.node, other.node} <= writers:
+            if failover and {one.node, other.node} <= writers and not _has_crossed(fault, inside):
                 return fault
         return None
+
+
+def _has_crossed(partition: InjectedFault, inside: Sequence[Op]) -> bool:
+    """Whether a value has got from one side to another. Then clients change nodes, and an operation's side is unknown."""
+    earlier = {(one.key, one.value): one.op for op in inside for one in accesses(op) if one.writes}
+    for seen in (one for op in inside for one in accesses(op) if not one.writes):
+        write = earlier.get((seen.key, seen.value)) if seen.value is not None else None
+        if write and not any(write.node in side and seen.op.node in side for side in partition.groups):
+            return True
+    return False
 
 
 def _divergence(key: KeyHistory, miss: Miss, other_read: Op) -> Explanation:
@@ -410,7 +421,7 @@ def _loss(key: KeyHistory, miss: Miss, newer: Op, *, split_brain: bool) -> Expla
     """A value is gone for good: a lost write if it was acknowledged, and otherwise a dirty read."""
     text = _describe_miss(key, miss)
     if split_brain:
-        text += "; both sides of a partition accepted writes (split brain)"
+        text += f"{BOTH_SIDES} (split brain)"
     ops = [newer, miss.read.op]
     if miss.write is not None and miss.write.op.type == "ok":
         return Explanation(LOST, text, ops)

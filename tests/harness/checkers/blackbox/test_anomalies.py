@@ -131,6 +131,15 @@ def test_writes_on_both_sides_of_a_partition_are_reported_as_split_brain(run: Ru
     assert facts(run.violation()) == ("Split brain", ("n2", "n1"), [0])
 
 
+def test_no_split_brain_is_claimed_if_a_value_has_crossed_the_partition(run: Run) -> None:
+    run.fault("partition", 3, 8, "n1")
+    run.op(3.5, "n1", "write", "x", key="other")
+    run.op(3.7, "n2", "read", result="x", key="other")
+    run.op(5, "n1", "read", result="old")
+    run.op(6, "n2", "read", result="new")
+    assert run.violation().anomaly == "Stale read"
+
+
 def test_nodes_that_differ_at_the_end_are_reported_as_divergence(run: Run) -> None:
     run.op(22, "n3", "read", result="new")
     run.op(22.1, "n1", "read", result="old")

@@ -85,6 +85,11 @@ def test_race_blames_the_overlapping_change_and_not_a_call_without_effect():
     assert (result.anomaly, blamed(result)) == ("`book` races with `book`", [1, 3])
 
 
+@pytest.mark.parametrize(("result", "title"), [(True, "`cancel` races with `cancel`"), (1, "Wrong result of `cancel`")])
+def test_result_of_another_type_is_no_race(result, title):
+    assert diagnosed(book(0, "ann"), cancel(10, "ann"), cancel(11, "ann", result=result)).anomaly == title
+
+
 def test_race_with_an_unanswered_call_shows_in_a_query():
     unanswered = (11, None, "book", {"room": "r", "guest": "cy"}, None)
     result = diagnosed(book(0, "ann"), book(10, "bob"), unanswered, guests(30, "ann", "bob", "cy"))

@@ -59,6 +59,9 @@ class _Candidate(NamedTuple):
 def diagnose(violation: Violation) -> Mistake:
     """Raises UserError if the specification cannot be run."""
     timeline = Timeline(violation)
+    if _is_number_among_booleans(timeline):
+        remark = f"The earlier calls of `{timeline.wrong.operation.name}` returned True or False, not a number."
+        return Mistake(Kind.UNEXPLAINED, (), timeline.wrong, remark=remark)
     candidates = [*_races(timeline), *_replayed(timeline)]
     if not any(one.has_cause or one.misfit is None for one in candidates):
         candidates += _reordered(timeline)
@@ -72,6 +75,14 @@ def diagnose(violation: Violation) -> Mistake:
     if violation.may_swallow_errors and (call := swallowed_error(timeline, mistake)):
         return replace(mistake, remark=doubt_about(call, timeline.wrong))
     return mistake
+
+
+def _is_number_among_booleans(timeline: Timeline) -> bool:
+    """Such a 1 passes for True, so a change in the order would make it fit. But no order changes a result's type."""
+    wrong = timeline.wrong
+    calls = (step.invocation for step in (*timeline.past, *timeline.concurrent))
+    others = [one for one in calls if one.operation is wrong.operation and one is not wrong and not one.is_pending]
+    return type(wrong.result) is int and {type(one.result) for one in others} == {bool}
 
 
 def _without_needless_series(candidates: Sequence[_Candidate]) -> list[_Candidate]:
