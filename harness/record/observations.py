@@ -38,7 +38,9 @@ class Watch(NamedTuple):
     until_ns: int | None = None
     """When the replay may end, without a verdict."""
     receipts: bool = False
-    """Also observe pipes and Unix sockets, and which process reads each message."""
+    """Also observe when each message is read, and by which process."""
+    pipes: bool = False
+    """With ``receipts``: also observe pipes and Unix sockets."""
 
 
 class Observation(msgspec.Struct, kw_only=True, tag=True, omit_defaults=True):

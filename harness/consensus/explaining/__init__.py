@@ -24,6 +24,7 @@ The wording:
     sentences.py        the summary
     timeline.py         the lines of the steps and messages
     disks.py            the lines of writes and lost bytes
+    setbacks.py         the lines of a snapshot that has set an agent back
     faults.py           the lines of faults
     proposal_stacks.py  where in the program each proposal was sent
     account.py          assembles them, and adds the notes

@@ -9,6 +9,7 @@ from harness.consensus.explaining.dispute import dispute_of
 from harness.consensus.explaining.faults import effects_on_messages, fault_events
 from harness.consensus.explaining.proposal_stacks import ProposalStacks
 from harness.consensus.explaining.sentences import Sentences
+from harness.consensus.explaining.setbacks import Setbacks
 from harness.consensus.explaining.story import Story
 from harness.consensus.explaining.timeline import MAX_OTHERS, Timeline
 from harness.failures.explaining.clues import Clue
@@ -33,22 +34,24 @@ class Account:
         self._timeline = Timeline(self._story, self._names, payloads)
         self._disks = Disks(self._story, self._timeline.steps, evidence, payloads)
         self._stacks = ProposalStacks(self._story)
+        self._setbacks = Setbacks(subject, evidence, dispute)
 
-    def proposal_clues(self) -> list[Clue]:
-        """The sends whose stacks ``explanation`` needs."""
-        return self._stacks.clues()
+    def stack_clues(self) -> list[Clue]:
+        """The lines whose stacks ``explanation`` needs."""
+        return [*self._stacks.clues(), *self._setbacks.clues]
 
     def explanation(self, taken: Taken) -> Explanation:
         events = self._timeline.shown(self._stacks.trimmed(taken))
         last_seen_ns = self._last_seen_ns(events)
         events += self._disks.events(last_seen_ns)
+        events += self._setbacks.events(taken)
         began_ns = min((event.time_ns for event in events), default=self._subject.until_ns)
         faults = fault_events(self._subject, self._dispute, began_ns, last_seen_ns)
         agents = {name for event in events for name in (event.node, event.peer) if name}
         return Explanation(
             headline=self._dispute.headline,
             rule=self._subject.violation.rule,
-            summary=tuple(Sentences(self._story, self._names)),
+            summary=(*Sentences(self._story, self._names), *self._setbacks.sentences),
             events=_in_order([*faults.shown, *events]),
             more_events=_in_order([*self._timeline.others(), *faults.only_in_report])[-MAX_OTHERS:],
             nodes=self._lanes(agents),

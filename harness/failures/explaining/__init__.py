@@ -36,12 +36,14 @@ These follow a wrong result or a divergence through a replicated log. They begin
 
     learning.py       which instances each node has learned; placing.py finds a call among them
     instances.py      the instances that a call was in; value_lines.py has the other lines with its value
-    lag.py            how far the node that answered was behind
+    lag.py            how far the node that answered was behind; permissions.py has the messages that let it answer
     jumps.py          the restarts and transfers that have replaced a node's state; jump_lines.py describes one
     snapshots.py      the files and messages with such a state; snapshot_data.py decodes them
     audits.py         how that state contradicts the log
     replies.py        which node has answered a call, and the reply whose stack to take
     early_returns.py  a call that has returned without a reply
+    misdirected.py    a reply for an instance that another value has won
+    refusals.py       the attempts of a refused call that has taken effect
 
 side_by_side.py explains an application by its requests instead:
 

@@ -28,7 +28,7 @@ from harness.failures.explaining.differences import describe_differences
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.explain import MAX_LINES, Progress
 from harness.failures.explaining.fault_lines import FaultLines
-from harness.failures.explaining.faults import suspects, without_harmless_restarts
+from harness.failures.explaining.faults import suspects, without_background, without_harmless_restarts
 from harness.failures.explaining.holdups import add_holdup
 from harness.failures.explaining.leftovers import add_leftovers
 from harness.failures.explaining.links import examine_links
@@ -47,7 +47,7 @@ from harness.failures.explaining.stuck import examine_outage
 from harness.failures.explaining.subject import Subject, subject_of, with_blamed_calls
 from harness.failures.explaining.through_log import follow_through_log
 from harness.failures.explaining.trail import follow_values
-from harness.failures.explaining.trials import passes_without, tested
+from harness.failures.explaining.trials import is_shrunk, passes_without, tested
 from harness.failures.explaining.undone_changes import add_undone_change
 from harness.failures.explaining.unusual_disk import describe_unusual_disk
 from harness.failures.explaining.waiting import add_waiting
@@ -162,7 +162,7 @@ def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, not
     evidence = read_evidence(replay, subject)
     if subject.disputed_instance:
         account = _account_of(subject, evidence)
-        taken = take_stacks(subject, evidence, account.proposal_clues(), replay, replayer)
+        taken = take_stacks(subject, evidence, account.stack_clues(), replay, replayer)
         return _of_dispute(account, taken, replayer, notes)
     if _application_roles(subject.plan) and (drawn := SideBySide(subject, replay).draw()):
         subject = with_replies(Scene(subject, evidence))
@@ -182,7 +182,8 @@ def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, not
     in_log = compare_learning(scene) if subject.violation.rule == STATES_DIFFER else follow_through_log(scene)
     roots = _roots(scene, notes, in_log)
     clues = walk(scene, roots)
-    weighted = suspects(subject, clues, [*roots.states, *roots.absences])
+    decisive = _without_other_calls(subject, clues) if in_log.has_mechanism else clues
+    weighted = suspects(subject, decisive, [*roots.states, *roots.absences])
     if not roots.has_mechanism or subject.plan.reproducer is not None:
         weighted = tested(subject, weighted, replayer)
     if not roots.has_mechanism and any(one.weight < SHOWN_WEIGHT and not one.is_harmless for one in weighted):
@@ -191,6 +192,8 @@ def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, not
     for sentence in describe_unusual_disk(subject, weighted, replayer):
         roots.summary.insert(MAX_SUMMARY - 1, sentence)
     clues = _heaviest([*in_log.lines, *clues])
+    if in_log.lines and not is_shrunk(subject):
+        weighted = without_background(weighted, clues)
     clues = without_harmless_restarts(clues, weighted) + FaultLines(subject).clues(weighted)
     if subject.is_crash and subject.nodes and len(evidence.starts(subject.nodes[0])) > 1:
         _keep_disk(subject.nodes[0], replay, run, roots)
@@ -207,6 +210,12 @@ def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, not
     return replace(_assemble(subject, roots, selection, replayer, exact=not notes), sources=sources)
 
 
+def _without_other_calls(subject: Subject, clues: list[Clue]) -> list[Clue]:
+    """The violation's other calls only prove that the result is wrong, so the faults at their times do not matter."""
+    answered_ns = subject.answer.time_ns if subject.answer else None
+    return [clue for clue in clues if clue.event.lane != "client" or answered_ns in (None, clue.event.time_ns)]
+
+
 def _heaviest(clues: list[Clue]) -> list[Clue]:
     """One clue for each fact."""
     heaviest: dict[Hashable, Clue] = {}
@@ -218,7 +227,7 @@ def _heaviest(clues: list[Clue]) -> list[Clue]:
 class _Account(Protocol):
     """A plug-in's account of a disputed instance."""
 
-    def proposal_clues(self) -> list[Clue]: ...
+    def stack_clues(self) -> list[Clue]: ...
 
     def explanation(self, taken: Taken) -> Explanation: ...
 

@@ -34,7 +34,7 @@ def compare_learning(scene: Scene) -> Clues:
     suspects = [jump for jump in suspects if scene.learning.learned or not isinstance(jump.cause, Lifecycle)]
     differed_ns, difference = _first_unequal_snapshots(scene, jumps.snapshots) or (subject.until_ns, "")
     in_order = sorted((jump for jump in suspects if jump.time_ns <= differed_ns), key=lambda jump: jump.time_ns)
-    for lines in _likeliest([JumpLines(scene, jump) for jump in in_order]):
+    for lines in _likeliest([JumpLines(scene, jumps.snapshots, jump) for jump in in_order]):
         clues.summary.append(lines.sentence())
         clues.lines += lines.clues()
     if difference:
@@ -66,7 +66,7 @@ def _first_unequal_snapshots(scene: Scene, snapshots: Snapshots) -> tuple[int, s
     own = [one for node in subject.run.nodes for one in snapshots.of(node, subject.digests.agreed_ns, subject.until_ns)]
     by_instance: dict[int, list[Snapshot]] = defaultdict(list)
     for snapshot in own:
-        position, _ = scene.learning.around(snapshot.node, snapshot.time_ns)
+        position = snapshots.position(snapshot)
         is_fresh = position is not None and snapshot.time_ns - position.line.time_ns <= NEARBY_NS
         if position and is_fresh and not snapshots.message_of(snapshot):
             by_instance[position.number].append(snapshot)

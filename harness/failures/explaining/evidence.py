@@ -4,7 +4,7 @@ import os
 from collections import deque
 from collections.abc import Iterable
 
-from harness.failures.explaining.decoding.formats import is_printable
+from harness.failures.explaining.decoding.formats import decompressed, is_printable
 from harness.failures.explaining.decoding.http import Call, HttpReader, NotHttp, reader_for
 from harness.record.observations import (
     Arrival,
@@ -124,6 +124,7 @@ class Evidence:
     def _add_message(self, message: Message) -> None:
         if message.connection and not self._reassemble(message):
             return
+        message.content = decompressed(message.content)  # so that keys and values can be found in it
         self._count_content(message)
         if len(self.messages) == MAX_RECENT and not self.messages[0].values:
             self._in_flight.pop(self.messages[0].number, None)

@@ -66,6 +66,20 @@ def without_harmless_restarts(clues: Iterable[Clue], weighted: Sequence[Suspect]
     return [clue._replace(weight=WEAK) if clue.weight < DIRECT and is_harmless(clue.event) else clue for clue in clues]
 
 
+def without_background(weighted: Sequence[Suspect], clues: Sequence[Clue]) -> list[Suspect]:
+    """A fault on single messages that begins with the load is shown only if nothing else has made a shown message late."""
+
+    def is_background(fault: InjectedFault) -> bool:
+        return fault.start_ns <= MILLISECOND and fault.kind in KINDS and KINDS[fault.kind].on_messages is not None
+
+    others = [one.fault for one in weighted if not is_background(one.fault)]
+    messages = [clue.about for clue in clues if isinstance(clue.about, Message) and clue.weight >= DIRECT]
+    late = [one for one in messages if is_late(one) and not any(_has_delayed(fault, one) for fault in others)]
+    if late or not others:
+        return list(weighted)
+    return [one._replace(weight=min(one.weight, WEAK)) if is_background(one.fault) else one for one in weighted]
+
+
 def _has_caused(fault: InjectedFault, clue: Clue) -> bool:
     fact = clue.about
     if fact is None or not fault.start_ns - MILLISECOND <= clue.event.time_ns <= fault.end_ns + AFTERMATH_NS:

@@ -1,6 +1,7 @@
 """Describes a jump: where the state came from, what is wrong with it, and the code that made and loaded it."""
 
 from collections.abc import Iterator
+from itertools import islice
 
 from msgspec.structs import replace
 
@@ -10,7 +11,8 @@ from harness.failures.explaining.clues import CERTAIN, DIRECT, Clue
 from harness.failures.explaining.jumps import Jump
 from harness.failures.explaining.learning import Entry
 from harness.failures.explaining.scene import Scene
-from harness.failures.explaining.snapshots import Snapshot
+from harness.failures.explaining.snapshots import Snapshot, Snapshots
+from harness.failures.explaining.subject import words_in
 from harness.record.explanation import Event
 from harness.record.log_lines import LogLine
 from harness.record.observations import FileCall, Lifecycle, Message
@@ -25,14 +27,22 @@ MAX_REPORTS = 2
 class JumpLines:
     """Throughout, ``value`` is the blamed value or "", and ``entry`` is its first instance."""
 
-    def __init__(self, scene: Scene, jump: Jump) -> None:
+    def __init__(self, scene: Scene, snapshots: Snapshots, jump: Jump) -> None:
         self._scene = scene
         self.jump = jump
-        self.audit = Audit(scene, jump)
+        self.audit = Audit(scene, snapshots, jump)
+        self._snapshots = snapshots
 
     def may_have_lost(self, value: str) -> bool:
         """Whether it is a start that has not found the value, so that the fate of the disk matters."""
         return isinstance(self.jump.cause, Lifecycle) and not self._reads_of(value)
+
+    def has_set_back(self, value: str) -> bool:
+        """Whether the node has gone back, other than by a start that has found the value again."""
+        jump = self.jump
+        if isinstance(jump.cause, Lifecycle):
+            return self.may_have_lost(value)
+        return jump.before is not None and jump.after is not None and jump.after.number <= jump.before.number
 
     def is_telling(self, value: str) -> bool:
         """Without instances, the other parts of an explanation say more about a start, unless it has read the value."""
@@ -44,7 +54,10 @@ class JumpLines:
 
     def sentence(self, value: str = "", entry: Entry | None = None) -> str:
         found = (finding.sentence for finding in self._findings(value, entry))
-        return " ".join(filter(None, (self._source(), self._move(), *found)))
+        return " ".join(filter(None, (self.origin(), *found)))
+
+    def origin(self) -> str:
+        return f"{self._source()} {self._move()}".rstrip()
 
     def _source(self) -> str:
         jump = self.jump
@@ -82,27 +95,52 @@ class JumpLines:
         elif times:
             about_value = f"That snapshot has {value}{'' if times == 1 else ' more than once'}."
         elif times == 0 and (entry is None or self.jump.covers(entry)):
-            about_value = f"That snapshot lacks {value}."
+            about_value = self.audit.absence(value)
         else:
             about_value = ""
         others = self.audit.contradictions or list(self.audit.outvoted(entry.instance) if entry else ())
+        if not others and not self._is_repeated(value):
+            others = list(self.audit.repeat())
         is_said = not about_value or any(value in finding.sentence for finding in others)
         return others if is_said else [Finding(about_value), *others]
+
+    def _is_repeated(self, value: str) -> bool:
+        """Then the explanation names the value's own instances."""
+        values = [one.value for one in self._scene.learning.in_order if value in words_in(one.value)]
+        return len(set(values)) < len(values)
 
     # -- lines
 
     def clues(self, value: str = "", entry: Entry | None = None) -> Iterator[Clue]:
+        yield from (clue for finding in self._findings(value, entry) for clue in finding.clues)
+        yield from self._making_clues()
+        yield from self.arrival_clues(value)
+
+    def _making_clues(self) -> Iterator[Clue]:
+        jump = self.jump
+        cause = jump.cause
+        if jump.original:
+            yield self._making(jump.original, "that")
+        elif isinstance(cause, Lifecycle) and jump.file:
+            yield self._making(jump.file, "that")
+        elif isinstance(cause, Message) and jump.last_of_sender:
+            if jump.last_of_sender.node == cause.node:
+                yield self._making(jump.last_of_sender, "its own last")
+        elif isinstance(cause, Message):
+            yield from self._compaction_clues(cause.node, cause.time_ns)
+
+    def arrival_clues(self, value: str = "") -> Iterator[Clue]:
+        """How the state has reached the node, and where the node was before and after."""
         scene = self._scene
         jump = self.jump
-        yield from (clue for finding in self._findings(value, entry) for clue in finding.clues)
-        if made := jump.original or jump.last_of_sender:
-            yield self._making(made)
         if jump.cause:
             yield scene.clue(CERTAIN, jump.cause)
         reports = self._reports()
         yield from (scene.with_stack(CERTAIN, line) for line in reports)
         if isinstance(jump.cause, Lifecycle):
             yield from self._read_clues(jump.cause, value)
+            if not jump.file and jump.after and jump.after.number > 1:
+                yield from self._silent_recovery_clues(jump.cause)
         elif jump.file and not reports:
             yield scene.clue(CERTAIN, jump.file.rename or jump.file.writes[0])
         if jump.before:
@@ -111,11 +149,36 @@ class JumpLines:
             is_only_place = isinstance(jump.cause, Lifecycle) or not (reports or jump.file)
             yield scene.with_stack(CERTAIN, jump.after.line) if is_only_place else scene.clue(DIRECT, jump.after.line)
 
-    def _making(self, snapshot: Snapshot) -> Clue:
+    def _silent_recovery_clues(self, start: Lifecycle) -> Iterator[Clue]:
+        heads = {one.path: one for one in recovery_reads(self._scene, start) if one.size and not one.offset}
+        for write, path in self._compactions(start.node, start.time_ns):
+            if read := heads.get(path):
+                yield self._scene.clue(CERTAIN, write, f", to replace {path}")
+                yield Clue(CERTAIN, Event(read.time_ns, read.node, f"read {path}", "disk"), read)
+                return
+
+    def _compaction_clues(self, node: str, until_ns: int) -> Iterator[Clue]:
+        for write, path in islice(self._compactions(node, until_ns), 1):
+            yield self._scene.clue(CERTAIN, write, f", to replace {path}")
+
+    def _compactions(self, node: str, until_ns: int) -> Iterator[tuple[FileCall, str]]:
+        """A node without a snapshot file may keep its state at the head of a log that it replaces from time to time.
+
+        Yields the first write of each such file, and its final path. The latest comes first.
+        """
+        final_paths: dict[str, str] = {}
+        for call in reversed(self._scene.files(node).calls(0, until_ns)):
+            if call.operation == "rename":
+                final_paths[call.path] = call.new_path
+            elif call.operation == "write" and not call.offset and call.path in final_paths:
+                path = final_paths.pop(call.path)
+                if self._snapshots.words(call.content):
+                    yield call, path
+
+    def _making(self, snapshot: Snapshot, which: str) -> Clue:
         payloads = self._scene.payloads
         first = snapshot.writes[0]
         whole = replace(first, number=-first.number, content=snapshot.body)  # the number is the key of a cache
-        which = "that" if snapshot is self.jump.original else "its own last"
         text = f"wrote {which} snapshot to `{snapshot.path}`{payloads.quoted(whole)}"
         return Clue(CERTAIN, Event(first.time_ns, first.node, text, "disk", data=payloads.unfolded(whole)), first)
 

@@ -75,7 +75,7 @@ class Jumps:
             written = self.snapshots.of(jump.cause.node, 0, jump.cause.time_ns)
             sent = self.snapshots.original(written[-1]) if written else None
             return jump._replace(last_of_sender=sent)
-        made_at = self._scene.learning.around(original.node, original.time_ns)[0] if original else None
+        made_at = self.snapshots.position(original) if original else None
         return jump._replace(original=original, made_at=made_at)
 
     def _restarts(self, node: str) -> Iterator[Jump]:

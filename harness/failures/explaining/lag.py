@@ -7,6 +7,7 @@ from harness.failures.explaining.clues import DIRECT, Clue
 from harness.failures.explaining.evidence import CLIENTS
 from harness.failures.explaining.jumps import Jumps
 from harness.failures.explaining.learning import Entry
+from harness.failures.explaining.permissions import permission_clues
 from harness.failures.explaining.phrasing import LATE_NS, is_late
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.traffic import arrival_ns
@@ -36,7 +37,16 @@ class Lag:
         """The highest instance that the node has learned since its last jump."""
 
     def is_behind(self, entry: Entry) -> bool:
-        return self.position is not None and entry.instance.isdecimal() and self.position.number < entry.number
+        """A node that has printed nothing since its jump shows by its next line where it was."""
+        if not entry.instance.isdecimal():
+            return False
+        if self.position:
+            return self.position.number < entry.number
+        _, following = self._scene.learning.around(self._node, self._answered_ns)
+        is_same_run = following is not None and not self._jumps.of(
+            self._node, self._answered_ns, following.line.time_ns
+        )
+        return following is not None and is_same_run and following.number <= entry.number
 
     def furthest(self) -> Entry | None:
         """The highest instance that any node had learned before the call began."""
@@ -44,13 +54,39 @@ class Lag:
         positions = (scene.learning.position(node, 0, self._answer.start_ns) for node in scene.subject.run.nodes)
         return max(filter(None, positions), key=lambda one: one.number, default=None)
 
-    def sentence(self, caught_up: Entry | None) -> str:
-        """``caught_up``: the line in which the node has learned the missing instance later."""
+    def sentence(self, due: Entry, caught_up: Entry | None) -> str:
+        """``due``: the first line of the missing instance. ``caught_up``: the node's own later line of it."""
         text = f"When {self._node} answered, it had learned "
-        text += f"only up to instance {self.position.instance}" if self.position else "no instance since then"
+        if self.position:
+            text += f"only up to instance {self.position.instance}"
+        elif self._since_ns >= 0:
+            text += f"no instance since its restart or snapshot at {instant(self._since_ns)}"
+        else:
+            text += "no instance"
         if caught_up:
             text += f"; it learned {caught_up.instance} {span(caught_up.line.time_ns - self._answered_ns)} later"
-        return f"{text}.{self._ballots()}{self._about_restarts()}"
+        return f"{text}.{self._about_takeover(due) or self._ballots()}{self._about_restarts()}"
+
+    def _takeover(self, due: Entry) -> Entry | None:
+        """The first promise of the newest ballot, if that began after the instance was learned, and the node is in it."""
+        promised = [one for one in self._scene.learning.promised if one.line.time_ns <= self._answered_ns]
+        firsts = {one.ballot: one for one in reversed(promised)}
+        newest = max(firsts.values(), key=lambda one: one.line.time_ns, default=None)
+        own = [one.ballot for one in promised if one.line.node == self._node]
+        is_new = newest is not None and not newest.instance and newest.line.time_ns > due.line.time_ns
+        return newest if newest and is_new and own[-1:] == [newest.ballot] else None
+
+    def permission(self, due: Entry) -> list[Clue]:
+        """The messages that have let the node answer, if it did so under a new leadership."""
+        return list(permission_clues(self._scene, self._answer)) if self._takeover(due) else []
+
+    def _about_takeover(self, due: Entry) -> str:
+        first = self._takeover(due)
+        if first is None:
+            return ""
+        age = span(self._answered_ns - first.line.time_ns)
+        began = f"ballot {first.ballot}, which {first.line.node} promised first, had begun {age} before the answer"
+        return f" The leadership had changed since instance {due.instance}: {began}."
 
     def _ballots(self) -> str:
         promised = (one for one in self._scene.learning.promised if one.line.time_ns <= self._answered_ns)
@@ -92,12 +128,14 @@ class Lag:
         if newer or is_late(last) or self._answer.start_ns - arrival_ns(last) > LATE_NS:
             yield scene.clue(DIRECT, last, f", the last message that reached {self._node}")
 
-    def clues(self) -> Iterator[Clue]:
+    def clues(self, due: Entry) -> Iterator[Clue]:
         """The node's last instance, and the last change that it and the others have reported, such as an election."""
         scene = self._scene
         if self.position:
             yield scene.clue(DIRECT, self.position.line)
         yield from self._overtaking()
+        if first := self._takeover(due):
+            yield scene.clue(DIRECT, first.line)
         changes = {node: line for node in scene.subject.run.nodes if (line := self._last_change(node))}
         if self._node in changes:
             yield scene.with_stack(DIRECT, changes[self._node])

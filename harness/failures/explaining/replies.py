@@ -10,6 +10,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from harness.checkers.anomalies.naming import BOTH_SIDES, SPLIT_BRAIN, STALE
 from harness.checkers.recording import Op
 from harness.failures.explaining.clues import CERTAIN, Clue
 from harness.failures.explaining.decoding.framing import decode
@@ -18,6 +19,7 @@ from harness.failures.explaining.exchanges import has_word, words_of
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.subject import Reply, Subject
 from harness.record.observations import Message
+from harness.text.times import instant
 from harness.workloads.specified.calls import is_call, operation_name
 from nemesis.plan import MILLISECOND
 
@@ -100,7 +102,12 @@ def with_real_senders(headline: str, subject: Subject) -> str:
     for op in subject.operations:
         if reply := subject.replies.get((op.process, op.seq)):
             claim = rf"\b{re.escape(reply.asked)}(?= (?:acknowledged|answered) `{re.escape(str(op))}`)"
+            claim += rf"|(?<= from ){re.escape(reply.asked)}(?= at {re.escape(instant(op.time_ns))})"
             headline = re.sub(claim, reply.message.node, headline)
+    if BOTH_SIDES in headline and any(reply.asked != reply.message.node for reply in subject.replies.values()):
+        # These clients change nodes, so the history does not show on which side a write was accepted.
+        headline = headline.replace(f"{BOTH_SIDES} (split brain)", "").replace(BOTH_SIDES, "")
+        return headline.replace(SPLIT_BRAIN, STALE, 1)
     return headline
 
 
@@ -110,14 +117,14 @@ def has_sent_result(subject: Subject) -> bool:
     reply = subject.replies.get((op.process, op.seq)) if op else None
     if op is None or reply is None:
         return False
-    return any(_holds(value, op.result) for value in decode(reply.message.content) or ())
+    return any(holds_result(value, op.result) for value in decode(reply.message.content) or ())
 
 
-def _holds(value: Any, result: Any) -> bool:
+def holds_result(value: Any, result: Any) -> bool:
     """Whether the value is the result, or has it in a field."""
     if type(value) is type(result) and value == result:
         return True
-    return isinstance(value, dict) and any(_holds(field, result) for field in value.values())
+    return isinstance(value, dict) and any(holds_result(field, result) for field in value.values())
 
 
 def reply_clue(scene: Scene, op: Op | None) -> list[Clue]:

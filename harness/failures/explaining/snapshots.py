@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from harness.failures.explaining.evidence import CLIENTS
+from harness.failures.explaining.learning import Entry
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.traffic import arrival_ns
 from harness.record.observations import FileCall, Message
@@ -74,6 +75,19 @@ class Snapshots:
         first = next(one for one in self._all if one is snapshot or one.content == snapshot.content != b"")
         return None if self.message_of(first) else first
 
+    def position(self, snapshot: Snapshot) -> Entry | None:
+        """The last instance that its node had learned. None if the node may have got further without printing."""
+        scene = self._scene
+        node = snapshot.node
+        last, following = scene.learning.around(node, snapshot.time_ns)
+        start = scene.last_start(node, snapshot.time_ns)
+        if last is None or (start and start.time_ns > last.line.time_ns):
+            return None
+        until_ns = following.line.time_ns if following else scene.subject.until_ns
+        is_replaced = any(one.content != snapshot.content for one in self.of(node, snapshot.time_ns, until_ns))
+        has_skipped = following is not None and any(gap.after == following for gap in scene.learning.gaps(node))
+        return None if has_skipped and not is_replaced else last
+
     def message_of(self, snapshot: Snapshot) -> Message | None:
         """The message from another node in which the snapshot has come."""
         if len(self.words(snapshot.content)) <= WORDS_OF_ONE_CALL:
@@ -82,7 +96,7 @@ class Snapshots:
         start = scene.last_start(snapshot.node, snapshot.time_ns)
         since_ns = max(snapshot.time_ns - STORING_NS, start.time_ns if start else 0)
         arrived = scene.traffic.arrived_at(snapshot.node, since_ns, snapshot.time_ns)
-        large = [one for one in arrived if one.node != CLIENTS and 2 * one.size >= len(snapshot.content) > 0]
+        large = [one for one in arrived if one.node != CLIENTS and 2 * len(one.content) >= len(snapshot.content) > 0]
         fitting = [one for one in reversed(large) if self._may_have_brought(one, snapshot)]
         tokens = set(_TOKEN.findall(snapshot.content))
         return max(fitting, key=lambda one: len(tokens.intersection(_TOKEN.findall(one.content))), default=None)

@@ -188,6 +188,22 @@ class Subject:
         others = [value for value in named if self.writes[value] is not self.answer]
         return [(value, self.writes[value]) for value in others if self.times_returned(value) != 1]
 
+    @cached_property
+    def is_about_values(self) -> bool:
+        """False if the wrong result is of a kind that never has a unique value, such as a count or a ticket."""
+        answer = self.answer
+        if answer is None or not is_call(answer.f):
+            return True
+        results = (str(op.result) for op in self.run.history if op.f == answer.f)
+        return any(not self.writes.keys().isdisjoint(words_in(result)) for result in results)
+
+    @cached_property
+    def wrong_keys(self) -> set[str]:
+        """The keys whose state is wrong. Empty if they are not known."""
+        if self.violation.rule == STATES_DIFFER:
+            return set()
+        return {op.key for op in (*self.operations, *self.blamed_values.values()) if op.key}
+
     def times_returned(self, value: str) -> int:
         return words_in(str(self.answer.result)).count(value) if self.answer else 0
 
@@ -299,7 +315,9 @@ class Subject:
         times_ns = (self.healthy_ns, self.stuck_ns) if self.is_outage else ()
         moments = tuple(Moment(node, self.zero_ns + time_ns) for time_ns in times_ns for node in self.run.nodes)
         disk = Moment(self.nodes[0], self.zero_ns + self.until_ns) if self.is_crash and self.nodes else None
-        return Watch(tuple(self.values | self.blamed_values), moments, disk, receipts=bool(self.disputed_instance))
+        is_dispute = bool(self.disputed_instance)
+        receipts = is_dispute or (self.answer is not None and not self.is_outage and not self.is_crash)
+        return Watch(tuple(self.values | self.blamed_values), moments, disk, receipts=receipts, pipes=is_dispute)
 
 
 def subject_of(directory: Path, symptom: Symptom | None = None) -> Subject | None:

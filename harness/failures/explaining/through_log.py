@@ -6,21 +6,25 @@ through its jumps, as long as it was wrong before them.
 
 from harness.checkers.linearizability.specified.diagnosis.mistake import Kind
 from harness.checkers.recording import Op
-from harness.failures.explaining.clues import DIRECT, WEAK, Clues
+from harness.failures.explaining.clues import CERTAIN, DIRECT, WEAK, Clues, State
 from harness.failures.explaining.early_returns import find_early_return
 from harness.failures.explaining.instances import Instances
 from harness.failures.explaining.jump_lines import NEARBY_NS, JumpLines
 from harness.failures.explaining.jumps import Jumps
 from harness.failures.explaining.lag import Lag
 from harness.failures.explaining.learning import Entry
+from harness.failures.explaining.misdirected import find_misdirected_reply, other_before_reply
 from harness.failures.explaining.phrasing import operation_event
 from harness.failures.explaining.placing import Placing
+from harness.failures.explaining.refusals import find_refusal
 from harness.failures.explaining.replies import reply_clue
 from harness.failures.explaining.scene import Scene
+from harness.failures.explaining.subject import words_in
 from harness.failures.explaining.trail import has_lost_copy
 from harness.failures.explaining.value_lines import line_clues, lines_with
-from harness.record.observations import Message
+from harness.record.observations import Lifecycle, Message
 from harness.text.times import instant
+from harness.workloads.specified.calls import operation_name
 
 MAX_JUMPS = 2
 MAX_EARLIER_CALLS = 40
@@ -38,7 +42,8 @@ def follow_through_log(scene: Scene) -> Clues:
     if subject.endangered:
         return Clues(reply_clue(scene, subject.answer) + reply_clue(scene, next(iter(subject.values.values()))))
     placing = Placing(scene)
-    return find_early_return(scene, placing) or _Follower(scene, placing).follow()
+    about_replies = find_early_return(scene, placing) or find_misdirected_reply(scene) or find_refusal(scene, placing)
+    return about_replies or _Follower(scene, placing).follow()
 
 
 def _followed(scene: Scene, placing: Placing) -> Instances:
@@ -82,6 +87,8 @@ class _Follower:
         self._instances = _followed(scene, placing)
         self._jumps = Jumps(scene)
         self._clues = Clues()
+        self._value = self._instances.value if scene.subject.is_about_values else ""
+        """What the wrong result shows to be missing from the state, or to be there wrongly."""
         answer = scene.subject.answer
         reply = scene.subject.replies.get((answer.process, answer.seq)) if answer else None
         self._answered_ns = answer.time_ns if answer else scene.subject.until_ns
@@ -104,6 +111,8 @@ class _Follower:
         if instances.early_acknowledgement or (instances.op in self._subject.values.values() and not instances.firsts):
             self._clues.lines += reply_clue(scene, instances.op)
         self._clues.lines += reply_clue(scene, answer)
+        if answer and not instances.early_acknowledgement:
+            self._add_other_before_reply(answer)
         if is_unlearned:
             self._clues.knows_copies = self._clues.has_mechanism = not has_lost_copy(scene, by_fault=True)
         elif answer and node:
@@ -137,6 +146,15 @@ class _Follower:
             sentences.append(attempts)
         self._say(*sentences)
 
+    def _add_other_before_reply(self, answer: Op) -> None:
+        name = operation_name(answer.f)
+        is_in_log = any(name in words_in(one.value) for one in self._scene.learning.firsts.values())
+        if is_in_log and (other := other_before_reply(self._scene, answer)):
+            self._say(
+                f"Just before its reply, {other.line.node} had learned instance {other.instance}, which is not that {name}."
+            )
+            self._clues.lines.append(self._scene.with_stack(CERTAIN, other.line))
+
     def _say(self, *sentences: str) -> None:
         if any(sentences):
             self._clues.summary.append(" ".join(filter(None, sentences)))
@@ -147,17 +165,22 @@ class _Follower:
         lag = Lag(scene, self._jumps, answer, self._answered_ns)
         is_repeat = self._subject.mistake == Kind.TWICE or len(instances.firsts) > 1
         due = instances.firsts[0] if instances.firsts else lag.furthest()
-        jumps = self._follow_state(node, self._answered_ns)
+        is_behind = due is not None and not is_repeat and lag.is_behind(due)
+        jumps = self._follow_state(node, self._answered_ns, is_behind=is_behind)
         is_disk_involved = not is_repeat and any(jump.may_have_lost(instances.value) for jump in jumps)
-        self._clues.knows_copies = bool(instances.firsts) and not (is_disk_involved and has_lost_copy(scene))
-        if due and not is_repeat and lag.is_behind(due):
+        is_lost = is_disk_involved and has_lost_copy(scene, by_fault=not self._subject.is_about_values)
+        self._clues.knows_copies = bool(instances.firsts) and not is_lost
+        if due and is_behind:
             other = "" if instances.firsts else f"{due.line.node} had learned instance {due.instance} before that call."
-            self._say(other, lag.sentence(instances.next_at(node, self._answered_ns)))
-            self._clues.lines += [*lag.clues(), *instances.vote_clues(node, self._answered_ns)]
+            self._say(other, lag.sentence(due, instances.next_at(node, self._answered_ns)))
+            self._clues.lines += [*lag.clues(due), *instances.vote_clues(node, self._answered_ns)]
+            if permission := lag.permission(due):
+                self._clues.lines += permission
+                self._clues.knows_copies = self._clues.has_mechanism = True
         elif self._clues.knows_copies and self._subject.mistake != Kind.RACE:
             self._clues.has_mechanism = bool(jumps or instances.at(node, self._answered_ns))
 
-    def _follow_state(self, node: str, until_ns: int) -> list[JumpLines]:
+    def _follow_state(self, node: str, until_ns: int, *, is_behind: bool) -> list[JumpLines]:
         """Describe the jumps that the node's state has gone through since the call."""
         instances = self._instances
         first = instances.firsts[0] if instances.firsts else None
@@ -169,16 +192,20 @@ class _Follower:
                 self._add_undisturbed(node, until_ns)
                 found += self._earlier_suspect(node, since_ns)
                 break
-            found.append(JumpLines(self._scene, jumps[-1]))
+            found.append(JumpLines(self._scene, self._jumps.snapshots, jumps[-1]))
             if (source := self._source_of_flaw(found[-1])) is None:
                 break
             node, until_ns = source
+        if is_behind:  # that explains the result, unless a jump has set the node back
+            found = [one for one in found if one.audit.contradictions or one.has_set_back(instances.value)]
         self._describe(found[::-1], first)
+        restarts = [one.jump for one in found if isinstance(one.jump.cause, Lifecycle)]
+        self._clues.absences += [State(DIRECT, jump.node, jump.time_ns) for jump in restarts]
         return found
 
     def _describe(self, jumps: list[JumpLines], first: Entry | None) -> None:
         """The earliest is the likeliest to have spoiled the state, and the later ones to have passed it on."""
-        value = self._instances.value
+        value = self._value
         suspect = next((one for one in jumps if one.audit.contradictions), None)
         jumps = [one for one in jumps if one.is_telling(value)]
         for lines in jumps:
@@ -190,7 +217,8 @@ class _Follower:
 
     def _earlier_suspect(self, node: str, until_ns: int) -> list[JumpLines]:
         """Without a unique value, the blamed call is a guess, and the state may have been wrong before it."""
-        earlier = [JumpLines(self._scene, jump) for jump in self._jumps.of(node, 0, until_ns)[-MAX_JUMPS:]]
+        jumps = self._jumps.of(node, 0, until_ns)[-MAX_JUMPS:]
+        earlier = [JumpLines(self._scene, self._jumps.snapshots, jump) for jump in jumps]
         instances = self._instances
         is_certain = len(instances.firsts) > 1 or (instances.value and instances.op is not self._subject.answer)
         is_guess = bool(self._scene.learning.learned) and not is_certain

@@ -68,6 +68,8 @@ class Receipts:
                     self._log.add(self._node, Receipt(number, thread.process.pid, thread.tid))
 
     def _sent(self, thread: Thread, fd: int, data: bytes, woken_ns: int | None) -> None:
+        if not self._log.watch.pipes:
+            return
         with thread.process.borrowed(fd) as own_fd:
             status = os.fstat(own_fd)
         is_pipe = stat.S_ISFIFO(status.st_mode)

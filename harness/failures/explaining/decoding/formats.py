@@ -49,7 +49,7 @@ def is_printable(data: bytes) -> bool:
 
 def decode_named(data: bytes) -> list[Any] | None:
     """The values in ``data``, if they are JSON or have a map with field names. Chance hardly produces those."""
-    data = _decompressed(data)
+    data = decompressed(data)
     if (documents := _attempt(_json_values, data)) is not None:
         return documents
     if pickled := _attempt(_pickle_values, data):  # its opcodes leave no doubt, even without names
@@ -60,7 +60,7 @@ def decode_named(data: bytes) -> list[Any] | None:
     return _only([values for values in readings if values and _is_named(values)])
 
 
-def _decompressed(data: bytes) -> bytes:
+def decompressed(data: bytes) -> bytes:
     """The data itself, unless all of it is one zlib or gzip stream of up to ``MAX_BYTES``."""
     if not data.startswith(_COMPRESSED):
         return data

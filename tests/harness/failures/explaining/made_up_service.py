@@ -2,12 +2,13 @@
 
 import json
 import random
+import zlib
 
 from harness.failures.explaining.evidence import CLIENTS, Evidence
 from harness.failures.explaining.replies import with_replies
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.subject import subject_of
-from harness.record.observations import FileCall, Lifecycle, Message, Print
+from harness.record.observations import FileCall, Lifecycle, Message, Print, Receipt
 from tests.harness.checkers.blackbox.recordings import NODES, Run
 
 KEYS = ("r1", "r2", "r3")
@@ -19,6 +20,7 @@ class Service:
         self.random = random.Random(seed)
         self.verb, self.file, self.table, self.report = (self._word() for _ in range(4))
         self._checksum = self.random.choice(["", "0badc0de "])
+        self._encode = zlib.compress if seed == 2 else bytes
         pattern = self.verb + r" (?P<key>\d+) (?P<value>.*)"
         self.run = Run(folder, f"def digest(self, node, cluster): ...\n    agreement = {{'entry': {pattern!r}}}")
         self.now = 0.1
@@ -37,11 +39,15 @@ class Service:
         observation.has_stack = True
         self._observations.append(observation)
 
-    def send(self, sender, receiver, fields):
-        data = json.dumps(fields).encode()
-        message = Message(receiver, 0, len(data), data, (), data)
+    def send(self, sender, receiver, fields, connection=0):
+        data = self._encode(json.dumps(fields).encode())
+        message = Message(receiver, connection, len(data), data, (), data)
         self._observe(sender, message)
         message.arrived_ns = message.time_ns + 500_000
+        return message
+
+    def receive(self, message):
+        self._observe(message.peer, Receipt(message.number, 1))
 
     def print(self, node, text):
         self._observe(node, Print())

@@ -1,11 +1,23 @@
 """A wrong result or a divergence is followed through the log and the snapshots, in services of any wording."""
 
+from types import SimpleNamespace
+
 import pytest
 
+from harness.checkers.linearizability.specified.diagnosis.mistake import Kind
 from harness.checkers.recording import Op
+from harness.consensus.explaining.dispute import Dispute, Print
+from harness.consensus.explaining.setbacks import Setbacks
 from harness.failures.explaining.deviations import compare_learning
+from harness.failures.explaining.learning import Entry
+from harness.failures.explaining.misdirected import other_before_reply
 from harness.failures.explaining.placing import Placing
+from harness.failures.explaining.refusals import find_refusal
+from harness.failures.explaining.replies import with_real_senders
 from harness.failures.explaining.through_log import follow_through_log
+from harness.record.log_lines import LogLine
+from harness.record.results import DIAGNOSIS
+from tests.harness.checkers.blackbox.recordings import NODES
 from tests.harness.failures.explaining.made_up_service import Service
 
 pytestmark = pytest.mark.sampled
@@ -192,3 +204,204 @@ def test_divergence_without_a_jump_names_the_first_snapshots_that_differ(service
     difference, steady = compare_learning(service.scene("n3")).summary
     assert difference.startswith(f"After instance {state['at']}, n3 wrote a snapshot with nothing where that of n1 has")
     assert steady.startswith("n1, n2 and n3 learned every instance")
+
+
+def test_snapshot_is_not_dated_by_the_last_line_before_skipped_instances(service):
+    service.load(MAJORITY)
+    state = service.state()
+    service.store("n3", state)  # its message was not seen
+    old = service.write("r1")
+    service.write("r1")
+    service.restart("n3", state)
+    for instance in (state["at"] + 1, state["at"] + 2):
+        service.learn("n3", instance)
+    service.read("n3", "r1", old)
+    text = summary(follow_through_log(service.scene()))
+    assert f"n3 started again from `{service.file}`." in text
+    assert "That snapshot" not in text
+
+
+@pytest.mark.parametrize("key", ["r1", "r2"])
+def test_flaw_of_a_snapshot_is_named_only_if_it_is_in_the_key_of_the_result(service, key):
+    state = service.state()
+    lacking = state[service.table].pop(key)
+    service.store("n3", state)
+    service.restart("n3", state)
+    old = service.write("r1")
+    service.write("r1")
+    service.read("n3", "r1", old)
+    assert (lacking in summary(follow_through_log(service.scene()))) == (key == "r1")
+
+
+def test_value_that_was_overwritten_before_a_transfer_is_not_called_lacking(service):
+    overwritten = service.write("r2", MAJORITY)
+    state = service.state()
+    state[service.table]["r2"] = early = service.write("r2", MAJORITY)
+    service.transfer("n1", "n3", state)
+    service.learn("n3", len(service.log))
+    text = summary(compare_learning(service.scene("n3")))
+    assert f"already has {early}" in text
+    assert overwritten not in text
+
+
+@pytest.mark.parametrize("is_merged", [True, False])
+def test_value_that_survives_a_snapshot_without_it_is_named(service, is_merged):
+    kept = dict(service.log)["r1"]
+    service.load(MAJORITY)
+    state = service.state()
+    service.send("n1", "n3", {"take": state})
+    service.store("n3", state | {service.table: state[service.table] | {"r1": kept}} if is_merged else state)
+    service.write("r2")
+    text = summary(compare_learning(service.scene("n3")))
+    assert (f"still has {kept}, which that message does not have" in text) == is_merged
+
+
+def test_wrong_result_names_a_repeat_of_its_key_across_a_restart(service):
+    repeated = service.write("r1")
+    first = len(service.log)
+    state = service.state()
+    service.store("n3", state)
+    old = service.write("r1")
+    service.write("r1")
+    service.decide("r1", repeated)
+    service.restart("n3", state)
+    for instance in range(first + 1, first + 4):
+        service.learn("n3", instance)
+    service.read("n3", "r1", old)
+    text = summary(follow_through_log(service.scene()))
+    assert (
+        f"instance {first + 3}, which repeats instance {first} from before that snapshot. Both hold {repeated}." in text
+    )
+
+
+def step(service, node, instance="", value="", ballot=""):
+    """A promise or a vote at this moment."""
+    service.now = round(service.now + 0.001, 3)
+    return Entry(LogLine(time_ns=round(service.now * 1e9), node=node, text="step"), str(instance), value, ballot)
+
+
+def test_stale_read_at_a_new_leader_shows_the_messages_that_let_it_answer(service):
+    old = service.write("r1")
+    service.write("r1", MAJORITY)
+    promise = step(service, "n3", ballot="7")
+    service.run.op(service.now, "n3", "read", result=old, key="r1")
+    service.receive(service.send("clients", "n3", ["r1"]))
+    service.send("n3", "n2", ["ask"])
+    granted = service.send("n2", "n3", ["granted"])
+    service.send("n1", "n3", ["not yet read"])
+    service.receive(granted)
+    service.now += 0.002
+    service.send("n3", "clients", [old])
+    scene = service.scene()
+    scene.learning.promised = [promise]
+    clues = follow_through_log(scene)
+    assert f"The leadership had changed since instance {len(service.log)}: ballot 7" in summary(clues)
+    assert {
+        ("n3", "sent to n2, just after it had got the read"),
+        ("n2", "sent to n3, which read it last before it answered the read"),
+    } <= with_stacks(clues)
+
+
+@pytest.mark.parametrize("is_displaced", [True, False])
+def test_reply_for_an_instance_that_another_value_has_won_is_named(service, is_displaced):
+    old = service.write("r1")
+    service.run.op(service.now, "n1", "write", "v0099", key="r1")
+    service.send("clients", "n1", ["r1", "v0099"])
+    vote = step(service, "n1", len(service.log) + 1, "r1 v0099")
+    service.now += 0.005
+    service.decide("r1", "other" if is_displaced else "v0099", ["n1"])
+    service.send("n1", "clients", "done")
+    service.now += 0.05
+    service.read("n1", "r1", old)
+    scene = service.scene()
+    scene.learning.accepted = [vote]
+    assert ("but learned `r1 other` there. It sent its reply" in summary(follow_through_log(scene))) == is_displaced
+
+
+def test_answer_to_an_earlier_request_is_named_by_its_number(service):
+    old = service.write("r1")
+    service.send("n2", "clients", {service.verb: 4, "result": old})
+    service.write("r1")
+    service.run.op(service.now, "n2", "read", result=old, key="r1")
+    service.send("clients", "n2", {service.verb: 5, "key": "r1"})
+    text = summary(follow_through_log(service.scene()))
+    assert f"has `{{{service.verb}:4}}`: it answers another request" in text
+
+
+def test_headline_claims_no_split_brain_if_clients_change_nodes(service):
+    old = service.write("r1")
+    service.run.fault("partition", service.now, 8, "n3")
+    service.now += 0.05
+    service.write("r2", node="n3")
+    newer = service.write("r1")
+    service.run.op(service.now, "n3", "read", result=old, key="r1")
+    service.send("clients", "n2", ["r1"])
+    service.now += 0.007
+    service.send("n2", "clients", [old])
+    service.now += 0.05
+    service.read("n1", "r1", newer)
+    subject = service.scene().subject
+    assert subject.violation.sentence.startswith("Split brain")
+    headline = with_real_senders(subject.violation.sentence, subject)
+    assert headline.startswith("Stale read")
+    assert "a read from n2" in headline
+    assert "both sides" not in headline
+
+
+@pytest.mark.parametrize("is_answered", [True, False])
+def test_refused_call_that_took_effect_shows_its_attempts_and_their_replies(service, is_answered):
+    old = service.write("r1")
+    began_ns = round(service.now * 1e9)
+    service.send("clients", "n1", ["r2", "v0099"], connection=1)
+    service.decide("r2", "v0099")
+    if is_answered:
+        service.send("n1", "clients", "busy", connection=1)
+    service.send("clients", "n2", ["r2", "v0099"], connection=2)
+    service.send("n2", "clients", "no", connection=2)
+    refused = Op("write", "r2", "v0099", None, "fail", "n1", began_ns, round((service.now + 0.01) * 1e9), None, 99, 1)
+    service.now += 0.05
+    service.write("r1")
+    service.read("n1", "r1", old)
+    scene = service.scene()
+    scene.subject.violation.details[DIAGNOSIS] = {"kind": Kind.REFUSED}
+    vars(scene.subject).update(blamed=[refused], writes=scene.subject.writes | {"v0099": refused})
+    vars(scene.subject).pop("_load_words", None)
+    clues = find_refusal(scene, Placing(scene))
+    assert "The client sent it 2 times" in summary(clues)
+    assert ("attempt 1 had reached n1, and no reply to it came back" in summary(clues)) != is_answered
+    assert ("n2", "sent to a client, in reply to attempt 2") in with_stacks(clues)
+
+
+@pytest.mark.parametrize("is_older", [True, False])
+def test_dispute_shows_a_snapshot_that_ends_before_an_instance_that_the_agent_had_learned(service, is_older):
+    older = service.state()
+    service.write("r1")
+    instance = len(service.log)
+    state = older if is_older else service.state()
+    steps = [step(service, "n3", instance, "first")]
+    service.transfer("n1", "n3", state)
+    service.decide("r2", "other", learners=())
+    service.learn("n3", state["at"] + 1)
+    steps.append(step(service, "n3", instance, "second"))
+    prints = [Print("learned", SimpleNamespace(**one._asdict(), agent="n3", time_ns=one.line.time_ns)) for one in steps]
+    dispute = Dispute(SimpleNamespace(declared=SimpleNamespace(roles=NODES)), str(instance), prints, prints)
+    scene = service.scene("n3")
+    setbacks = Setbacks(scene.subject, scene.evidence, dispute)
+    claim = f"That snapshot ends before instance {instance}, which n3 had already learned."
+    assert (claim in " ".join(setbacks.sentences)) == is_older
+    assert any(clue.stack_at and service.report in clue.event.text for clue in setbacks.clues) == is_older
+
+
+@pytest.mark.parametrize("is_own", [True, False])
+def test_other_command_before_a_reply_is_found_without_votes(service, is_own):
+    old = service.write("r1")
+    service.run.op(service.now, "n1", "write", "v0099", key="r1")
+    service.send("clients", "n1", ["r1", "v0099"])
+    service.now += 0.006
+    service.decide("r1", "v0099" if is_own else "other", ["n1"])
+    service.send("n1", "clients", "done")
+    service.now += 0.05
+    service.read("n1", "r1", old)
+    scene = service.scene()
+    other = other_before_reply(scene, scene.subject.writes["v0099"])
+    assert (other and other.value) == (None if is_own else "r1 other")
