@@ -189,7 +189,7 @@ def test_delay_affects_exactly_the_links_of_its_way_and_peer(way, with_clients):
     for targets, peer in product(SUBSETS, ("", "n2", "clients")):
         others = {"": [*NODES, CLIENTS], "n2": [1], "clients": [CLIENTS]}[peer]
         outward = {(near, far) for near in targets for far in others if far != near}
-        outward = {link for link in outward if with_clients or CLIENTS not in link}
+        outward = {link for link in outward if with_clients or peer or CLIENTS not in link}
         inward = {(far, near) for near, far in outward}
         within = {(node, node) for node in targets}
         expected = {"in": inward, "out": outward, "both": inward | outward, "within": within}[way]
@@ -208,7 +208,7 @@ def test_fault_without_a_link_says_whether_its_peer_is_the_cause():
     injector = Injector(PlainBackend())
     own_peer, no_peer, no_target = (
         injector.begin("delay", targets, peer=peer).evidence["untouched"]
-        for targets, peer in (([1], "n2"), ([1], "clients"), ([], "n2"))
+        for targets, peer in (([1], "n2"), ([1], "n9"), ([], "n2"))
     )
     assert "n2" in own_peer
     assert "n2" in no_peer
