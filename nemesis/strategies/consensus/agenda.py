@@ -4,6 +4,7 @@ The families take turns by their weights. Within a family, the simplest chain co
 longer ones, since an episode does not always get as far as its last stop.
 """
 
+import math
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from functools import cache
@@ -22,6 +23,7 @@ PLAIN_SHARE = 0.25
 PAIRS_SHARE = 0.1
 REPEAT_COST = 2
 """In stops: a chain that was played once counts as so much longer."""
+MOST_TURNS_PER_CHAIN = 2
 PRIOR_EPISODES = 2
 """A family counts as average until it has had more episodes than this."""
 MAX_STEERING = 2
@@ -94,15 +96,17 @@ class Agenda:
         self._repeat_costs = {PLAIN: REPEAT_COST} | {
             one.name: FRAGILE_REPEAT_COST if one.is_fragile else REPEAT_COST for one in self._variations
         }
-        self._turns = {
-            family: float(sum(self._played[entry.name] for entry in entries))
-            for family, entries in self._families.items()
-        }
+        self._turns = {family: self._turns_of(family) for family in self._families}
         self._turns[PAIRS] = self._turns[PLAIN] * PAIRS_SHARE / PLAIN_SHARE
         factors = _steering(self._families, progress.yields)
         self._weights = {family: weight * factors[family] for family, weight in self._usual_weights().items()}
         self._leads = {family: draw() for family in self._weights}
         """Where in its turn each family comes."""
+
+    def _turns_of(self, family: str) -> float:
+        """An aim that the program cannot reach repeats its chain in every run, which must not starve the family."""
+        most = math.inf if self._repeat_costs[family] == FRAGILE_REPEAT_COST else MOST_TURNS_PER_CHAIN
+        return sum(min(most, self._played[entry.name]) for entry in self._families[family])
 
     def _usual_weights(self) -> dict[str, float]:
         weights = {variation.name: variation.weight for variation in self._variations}
@@ -124,7 +128,7 @@ class Agenda:
         if not fitting:
             return None
         family, entry = min(fitting, key=lambda one: self._cost(one[1]) + VARIATION_COST * (one[0] != PLAIN))
-        self._turns[family] += 1
+        self._turns[family] += not self._played[entry.name]
         self._played[entry.name] += 1
         return entry.chain
 

@@ -16,7 +16,7 @@ LEAST_UNITS_PER_EPISODE = 2
 MAX_EPISODES = 1000
 LASTING_CRASH_PERIOD = 3
 RUNS_WITH_ALL_AIMS = 2
-LATER_AIMS = 2
+LATER_AIMS = 1
 """A program may never reach a situation, and a costly one gets only a few episodes in a run."""
 
 

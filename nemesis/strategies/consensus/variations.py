@@ -175,7 +175,7 @@ WITHOUT_CRASHES = (
         weight=2,
         is_fragile=True,
     ),
-    Variation("long reign", _long_reign, (_has_instances, _has_stable_leader), weight=3, is_fragile=True),
+    Variation("long reign", _long_reign, (_has_instances, _has_stable_leader), weight=2, is_fragile=True),
     Variation("lag", _lag, (_has_instances,), weight=2),
     Variation("replaced file", _at_file(Point.RENAME, Restart.NOBODY), (_renames,), is_fragile=True),
 )

@@ -163,9 +163,16 @@ def test_aim_that_no_chain_fits_gets_none():
 
 def test_aimed_chains_use_up_the_turns_of_their_family():
     agenda = agenda_for(Printed(votes=True))
+    for chain in islice(plain_chains(Printed(votes=True)), 10):
+        agenda.next_for(chain.__eq__)
+    assert not families_played(agenda, 20)[PLAIN]
+
+
+def test_chain_that_an_aim_repeats_does_not_starve_its_family():
+    agenda = agenda_for(Printed(votes=True), Progress(played={str(Chain((VOTE,))): 30}))
     for _ in range(10):
         agenda.next_for(Chain((VOTE,)).__eq__)
-    assert not families_played(agenda, 20)[PLAIN]
+    assert families_played(agenda, 20)[PLAIN]
 
 
 def test_only_the_first_episode_to_reach_a_state_is_credited():
