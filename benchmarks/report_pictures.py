@@ -38,8 +38,8 @@ EXPLANATION_BOX = """(() => {
 })()"""
 COUNTEREXAMPLE_BOX = """(() => {
     const title = document.querySelector("#counterexample h3").getBoundingClientRect();
-    const caption = document.querySelector("#counterexample .stepper").previousElementSibling;
-    const height = caption.getBoundingClientRect().top - title.top;
+    const diagram = document.querySelector("#counterexample .spacetime").getBoundingClientRect();
+    const height = diagram.top - title.top;
     return {x: title.left + scrollX, y: title.top + scrollY, width: title.width, height};
 })()"""
 """From the title down to the space-time diagram, which would make the picture too long."""
