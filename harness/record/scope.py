@@ -52,6 +52,11 @@ class Scope(msgspec.Struct, frozen=True, omit_defaults=True):
         of_log = f"{self.crashes}; {describe_messages(self.kinds, self.transports)}"
         return f"{of_log}; disks may fail, and tear unsynced writes" if self.has_storms else of_log
 
+    @property
+    def has_written_plan(self) -> bool:
+        """In virtual time, only a plan that the search has not generated lacks a pace."""
+        return self.transports is not None and not self.pace
+
     def merged(self, other: "Scope") -> "Scope":
         observed = [scope.transports for scope in (self, other) if scope.transports is not None]
         return replace(

@@ -121,9 +121,12 @@ def never_happened(
     if is_search and scope.is_without_faults:
         return "No run had a fault, so little was tested. If you passed `--faults none`, leave it out."
     gaps = list(_gaps(counts, scope))
-    advice = list(_obstacles(counts, not_tried, scope)) if is_search else []
+    has_fixed_faults = not is_search or scope.has_written_plan
+    advice = [] if has_fixed_faults else list(_obstacles(counts, not_tried, scope))
     if gaps and not advice:
-        advice = ["Search for longer." if is_search else "`torture simulate` searches for that."]
+        advice = [
+            "`torture simulate` searches for that, without `--plan`." if has_fixed_faults else "Search for longer."
+        ]
     sentences = [*gaps, *_missing_patterns(counts, scope), *advice]
     return " ".join(sentences or (f"There were no {name}." for name, count in counts.items() if not count))
 

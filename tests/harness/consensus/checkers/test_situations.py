@@ -182,6 +182,13 @@ def test_search_without_faults_gets_no_advice_on_situations():
     assert "No kill" in never_happened(found, is_search=True, not_tried=("kill",), scope=calm.merged(Scope("")))
 
 
+@pytest.mark.parametrize(("pace", "advice"), [("", "without `--plan`."), ("a takeover in 1 s", "search for longer.")])
+def test_a_written_plan_is_not_helped_by_a_longer_search(pace, advice):
+    found = {situations.DURING_ABSENCE: 5, situations.SKIPS: 0}
+    scope = Scope("", transports=("UDP",), pace=pace)
+    assert never_happened(found, is_search=True, not_tried=("kill",), scope=scope).endswith(advice)
+
+
 @pytest.mark.parametrize(("takers", "advice"), [(["n1"], "give values to several"), (NODES, "search for longer")])
 def test_more_proposers_are_advised_only_if_there_is_one(takers, advice):
     found = {situations.DURING_ABSENCE: 5, situations.COMPETING: 0} | {situations.WITHOUT + node: 1 for node in takers}
