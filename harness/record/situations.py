@@ -154,7 +154,7 @@ def _gaps(counts: Counts, scope: Scope) -> Iterator[str]:
     elif counts.get(SECOND_BALLOT) == 0:
         yield "No ballot ever had a rival in its instance, so phase 1 was not tested."
     elif mistakes:
-        yield f"Some situations never happened, so a program could pass that {joined(mistakes, 'or')}."
+        yield f"Some situations never happened, so a program could pass even if it {joined(mistakes, 'or')}."
     elif counts.get(AFTER_CHOICE) == 0:
         yield "No ballot followed a chosen value."
     if counts.get(SKIPS) == 0:
