@@ -29,6 +29,7 @@ from harness.consensus.checkers.tested_scope import transports_of
 from harness.consensus.system import CATCH_UP, NOTE, PATTERNS, PROGRESS
 from harness.record.excuses import in_one_run
 from harness.record.results import CHECK_PREFIX, CheckResult, Coverage, Verdict, Violation
+from harness.systems.loading.from_plan import named_system
 from nemesis.tolerance.fault_model import UDP, needless_on_streams
 
 LOG_INVARIANTS = "invariants"
@@ -36,6 +37,8 @@ LOG_INVARIANTS = "invariants"
 
 
 def check_consensus(case: Case) -> list[CheckResult]:
+    if named_system(case.plan).has_clients and not case.notes(NOTE):  # a crash image lacks the lines before its crash
+        return list(check_black_box(case))
     if note(case, NOTE).get("has_clients"):
         return _check_with_clients(case)
     checkers = [

@@ -16,8 +16,11 @@ from harness.campaigns.crash_images import job as jobs
 from harness.campaigns.crash_images.backlog import LOG, Backlog
 from harness.campaigns.crash_images.source import source_of
 from harness.campaigns.memory import CampaignMemory
+from harness.campaigns.tasks import unpack
 from harness.failures.reproducing.runner import runner_for
+from harness.plugins.registry import CONSENSUS_WITH_CLIENTS, plugin_for
 from harness.record.results import read_results
+from harness.runs.checking import render
 from harness.runs.crash_images.plans import plan_for
 from harness.runs.crash_images.taking import Harvest, taking_images
 from harness.stored.plans import load_plan
@@ -33,6 +36,16 @@ pytestmark = pytest.mark.slow
 RUNNER = runner_for("virtual")
 CRASHES = ("kill", "power-lost", "power-torn")
 COMPACTION = Fault("action", "all", at_ns=600 * MILLISECOND, duration_ns=200 * MILLISECOND, params={"name": "compact"})
+PRINTING = r"""
+import careless
+
+class Printing(careless.Careless):
+    learned = r"(?P<agent>\w+) learned (?P<instance>\d+) (?P<value>.*)"
+    waived = ("acknowledged", "catch-up")
+
+    def command(self, node, cluster):
+        return ["sh", "-c", 'echo a learned 1 start; echo b learned 1 start; exec "$@"', "sh", *super().command(node, cluster)]
+"""
 
 
 @pytest.fixture(scope="module")
@@ -173,6 +186,33 @@ def test_failed_image_that_no_plan_confirms_is_kept_and_never_passes(system, tmp
     assert b"${secret:CARELESS_TOKEN}" in record
     assert b"q7Lm2Xv9Rt4K" not in record
     assert harness.simulate(resume=result.directory, runs=1, jobs=1, store=tmp_path).verdict == "INCONCLUSIVE"
+
+
+@pytest.mark.sampled
+def test_error_in_a_crash_test_is_no_pass(system, tmp_path, monkeypatch):
+    take = Backlog._take
+
+    def take_unreadable(backlog, *choice):
+        return take(backlog, *choice)._replace(record=b"\xc1")
+
+    monkeypatch.setattr(Backlog, "_take", take_unreadable)
+    result = harness.simulate(system, duration="1s", faults="kill", runs=1, seed=1, jobs=1, store=tmp_path)
+    assert result.verdict == "ERROR"
+    assert "the crash test at `" in result.undecided[0].first.sentence
+
+
+def test_failed_image_of_a_service_with_a_printed_log_is_reported(system, tmp_path):
+    file = Path(system).with_name("printing.py")
+    file.write_text(PRINTING)
+    run = harness.run(file, backend="virtual", strategy="no-faults", duration="1s", rate=40, seed=1, store=tmp_path)
+    compaction = replace(COMPACTION, from_ns=COMPACTION.at_ns, scenario="1: compact")
+    plan = replace(load_plan(run.directory / "plan.json"), faults=(compaction,), duration_ns=SECOND)
+    assert plugin_for(plan) is CONSENSUS_WITH_CLIENTS
+    outcomes = (outcome for _, outcome in Campaign(plan, tmp_path, "remove-first").outcomes())
+    image = next(outcome.failed_image for outcome in outcomes if outcome.failed_image)
+    assert "Lost write" in image.sentence
+    assert not render(Path(unpack(image, tmp_path).directory), pictures=False)
+    assert next(outcome.row for outcome in outcomes if outcome.row).rule
 
 
 @pytest.mark.sampled
