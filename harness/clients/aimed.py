@@ -89,7 +89,7 @@ class AimedRequests:
             read = reads[0] if reads else clients.workload.probe(position)
         if read is not None:
             self.sent[moment] += 1
-            pauses_s = () if moment is Moment.ABSENT else PAUSES_S
+            pauses_s = () if moment in (Moment.ABSENT, Moment.BEHIND) else PAUSES_S
             self._latest_threads[position, moment] = self._send(position, read, pauses_s)
 
     def _change(self, position: int) -> None:

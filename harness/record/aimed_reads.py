@@ -11,6 +11,7 @@ class Moment(StrEnum):
     ELECTED = "elected"
     RETURNED = "returned"
     RESTARTED = "restarted"
+    BEHIND = "behind"
     SKIPPED = "skipped"
 
 
@@ -19,5 +20,6 @@ IN_WORDS = {
     Moment.ELECTED: "reads at a new leader",
     Moment.RETURNED: "reads just after a return",
     Moment.RESTARTED: "reads just after a restart",
+    Moment.BEHIND: "reads while a node caught up",
     Moment.SKIPPED: "reads just after a learner skipped",
 }

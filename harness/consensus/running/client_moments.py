@@ -1,4 +1,4 @@
-"""Tells the clients when a node leaves, returns, takes over or skips instances. See ``harness/clients/aimed.py``."""
+"""Tells the clients when a node leaves, returns, catches up or takes over. See ``harness/clients/aimed.py``."""
 
 from collections import Counter
 
@@ -8,7 +8,21 @@ from harness.record.rows import FaultEvent
 from harness.runs.run import Run
 from nemesis.faults import Trait, has_trait
 from nemesis.scheduling.episodes.ballots import Ballots
-from nemesis.triggers.printed_steps import ACCEPTED, LEARNED, PROMISE_QUORUM, PROMISED, QUORUM, PrintedStep
+from nemesis.triggers.printed_steps import (
+    ACCEPTED,
+    DECIDED,
+    LEARNED,
+    PROMISE_QUORUM,
+    PROMISED,
+    QUORUM,
+    REPLIED,
+    PrintedStep,
+)
+
+LEAST_MISSED = 2
+"""A node that was away for fewer decisions may not be behind at all."""
+REPLIES_WHILE_BEHIND = 3
+"""A node that has just returned may know no leader, and send a client on. It knows one soon after it has heard a peer."""
 
 
 class ClientMoments:
@@ -20,6 +34,10 @@ class ClientMoments:
         """Node -> the active faults that keep it away."""
         self._leader: int | None = None
         self._latest_instance: dict[int, int] = {}
+        self._missed: Counter[int] = Counter()
+        """Node -> the decisions since it has left."""
+        self._behind: dict[int, int] = {}
+        """A node that has returned -> at how many more of its replies it gets a read."""
 
     def follow_fault(self, row: FaultEvent) -> None:
         is_crash = has_trait(row.kind, Trait.RESTARTS)
@@ -31,6 +49,11 @@ class ClientMoments:
 
     def _follow_absence(self, node: int, *, has_begun: bool, is_crash: bool) -> None:
         self._absences[node] += 1 if has_begun else -1
+        if self._absences[node]:
+            if self._behind.pop(node, None):
+                self._missed[node] = LEAST_MISSED
+        elif self._missed.pop(node, 0) >= LEAST_MISSED:
+            self._behind[node] = REPLIES_WHILE_BEHIND
         if has_begun and not is_crash:
             self._send(Moment.ABSENT, node)
         elif not has_begun and is_crash:
@@ -40,14 +63,25 @@ class ClientMoments:
 
     def urgent_steps(self) -> tuple[str, ...]:
         """A vote can show a takeover only while a node is away."""
-        return (PROMISED, ACCEPTED) if any(self._absences.values()) else (PROMISED,)
+        steps = (PROMISED, ACCEPTED) if any(self._absences.values()) else (PROMISED,)
+        return (*steps, REPLIED) if self._behind else steps
 
     def follow_step(self, step: PrintedStep, events: list[str], ballots: Ballots) -> None:
+        if DECIDED in events:
+            self._missed.update(node for node in range(len(self._run.names)) if self._absences[node])
+        if step.kind == REPLIED and step.party.node in self._behind:
+            self._follow_reply(step.party.node)
         if step.kind == LEARNED and step.instance.isdecimal() and self._may_skip:
             self._follow_learner(step.party.node, int(step.instance))
         is_election = PROMISE_QUORUM in events and not step.instance
         if is_election or QUORUM in events:
             self._follow_leader(ballots.proposer_of(step.ballot).node, is_election=is_election)
+
+    def _follow_reply(self, node: int) -> None:
+        self._send(Moment.BEHIND, node)
+        self._behind[node] -= 1
+        if not self._behind[node]:
+            del self._behind[node]
 
     def _follow_leader(self, leader: int, *, is_election: bool) -> None:
         """Without a promise for all instances, a proposer takes over by getting votes while the previous one is away."""

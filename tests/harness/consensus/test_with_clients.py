@@ -196,4 +196,4 @@ def test_campaign_of_a_correct_raft_uses_both_searches_and_aims_its_reads():
     result = harness.simulate("raft.py:Raft", runs=3, jobs=1, duration="4s")
     assert result.verdict == "PASS"
     assert result.strategies.keys() == {"noise", "storm"}
-    assert {IN_WORDS[Moment.ABSENT], IN_WORDS[Moment.ELECTED]} <= result.scope.service.keys()
+    assert {IN_WORDS[one] for one in (Moment.ABSENT, Moment.ELECTED, Moment.BEHIND)} <= result.scope.service.keys()

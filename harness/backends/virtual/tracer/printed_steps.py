@@ -12,7 +12,7 @@ from harness.record.pattern_search import first_match
 from harness.record.step_fields import StepReader
 from nemesis.triggers.printed_steps import EACH, LEARNED, OF_MESSAGES, REPLIED, STEP, Party, PrintedStep
 
-_REPLIES = [STEP + event for event in OF_MESSAGES]
+_REPLIES = [EACH + REPLIED, *(STEP + event for event in OF_MESSAGES)]
 _LONGEST_NUMBER = 100
 
 
