@@ -11,10 +11,9 @@ from harness.runs.bundle_file import Manifest
 from harness.systems.loading.from_plan import named_system, system_title
 from harness.systems.system import System
 from harness.systems.validation.ineffective_settings import version_output
-from harness.text.times import planned_span
-from nemesis.faults import Fault
-from nemesis.faults.verify import without_verifications
+from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan, members
+from nemesis.wording import planned_faults
 from nemesis.wording.clockless_steps import describe_step
 from reports.text.explanation import explanation_text
 
@@ -61,23 +60,12 @@ def installed_version(system: System) -> str:
 
 
 def _faults(plan: Plan) -> Iterator[str]:
-    faults = without_verifications(plan.faults)
-    yield from map(_fault, faults[:FAULTS_SHOWN])
+    faults = [(index, fault) for index, fault in enumerate(plan.faults) if fault.kind != VERIFY]
+    yield from (planned_faults.describe(fault, index) for index, fault in faults[:FAULTS_SHOWN])
     if len(faults) > FAULTS_SHOWN:
         yield f"and {len(faults) - FAULTS_SHOWN} more; `torture shrink` finds the ones that matter"
     if plan.final_power_cut:
         yield "a power cut of all nodes at the end"
-
-
-def _fault(fault: Fault) -> str:
-    words = [fault.kind, fault.target, *(f"{name}={value}" for name, value in fault.params.items())]
-    if fault.at_ns is not None:
-        words.append(f"at {planned_span(fault.at_ns)}")
-    if fault.trigger:
-        words.append(f"on {fault.trigger}")
-    if fault.duration_ns:
-        words.append(f"for {planned_span(fault.duration_ns)}")
-    return " ".join(filter(None, words))
 
 
 def _needs(plan: Plan, manifest: Manifest) -> Iterator[str]:
