@@ -195,6 +195,7 @@ def _findings(
             drawn_slots[violation.slot] = violation.rule
         when = run_time(model, violation.time_ns)
         during = tuple(map(fault_name, active_faults(model, when))) if violation.time_ns else ()
+        is_folded = index > 0 and group.rule not in distinct_rules
         finding = Finding(
             check=group.check,
             violation=violation,
@@ -206,8 +207,8 @@ def _findings(
             others=tuple(others[:MAX_OTHERS]),
             others_left_out=max(0, len(others) - MAX_OTHERS),
             same_slot=same_slot,
-            logs=try_build("log lines", partial(log_view, model, violation)) if drawn else None,
-            is_folded=index > 0 and group.rule not in distinct_rules,
+            logs=try_build("log lines", partial(log_view, model, violation)) if drawn and not is_folded else None,
+            is_folded=is_folded,
         )
         findings.append(finding)
     return findings, len(groups) - len(findings)

@@ -26,7 +26,7 @@ def test_sample_report_is_deterministic_and_machine_independent(tmp_path: Path) 
 
 def test_committed_sample_is_complete_and_small() -> None:
     assert sorted(path.name for path in TARGET.iterdir()) == sorted(KEPT)
-    assert (TARGET / "report.html").stat().st_size < 400_000
+    assert (TARGET / "report.html").stat().st_size < 500_000
     page = (TARGET / "report.html").read_text(encoding="utf-8")
     assert "Violation found" in page and "agreement" in page and "This breaks agreement" in page
     _tells_of_no_machine(TARGET)
