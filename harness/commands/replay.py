@@ -72,7 +72,7 @@ def command(path: Path, as_json: bool, **options: Any) -> int:
 
     On a deterministic backend the replay is exact, and the digests are compared. If another version of the harness
     made the record, only the broken rule is. Exit code 0: as recorded; 3: not reproduced.
-    Without a record, or with another system, the exit code is that of the verdict.
+    For a plan file or a bundle, or with another system, the exit code is that of the verdict.
     """
     from harness.api.reproducing import replay
     from harness.backends.virtual.inspection import Frozen

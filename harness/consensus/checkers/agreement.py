@@ -76,7 +76,7 @@ def _summary(record: ConsensusRecord) -> str:
     for learner in record.learners:
         missed = values.missed_by(learner)
         if missed:
-            parts.append(f"{learner} lacks {len(missed):,} of {len(values.first):,}")
+            parts.append(f"{learner} did not print {len(missed):,} of {len(values.first):,}")
     if unplaced := sum(not step.instance for step in record.decisions):
         parts.append(f"{unplaced:,} values were not compared, because only the group `instance` could place them")
     return "; ".join(parts)

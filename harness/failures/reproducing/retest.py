@@ -367,7 +367,7 @@ class Retest:
             return self._passing_conclusion()
         text = self._tally()
         if 2 * result.reached > result.variations and not self._variations.has_given_up:
-            advice = "That could be luck: raise --runs, or shrink the plan again so that it fails more often."
+            advice = "That could be luck: allow more runs, or shrink the plan again so that it fails more often."
             return Verdict.INCONCLUSIVE, f"{text} {advice}"
         missed = "; ".join(f"{what} ({runs})" for what, runs in Counter(result.not_reached).most_common(3))
         advice = "" if self._measured.variations else " A plan from `torture shrink` has fewer steps to reach."

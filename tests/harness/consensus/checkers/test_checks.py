@@ -127,7 +127,7 @@ def test_agreement_counts_compared_instances_and_names_who_lags(record):
     record.decide(3, 2, "z", ("n1",))
     check = record.check("agreement")
     assert (check.verdict, check.coverage.checked, check.coverage.total) == (Verdict.PASS, 2, 3)
-    assert "n3 lacks 2" in check.summary
+    assert "n3 did not print 2" in check.summary
 
 
 def test_disagreement_is_the_only_failure_of_its_run(record):
