@@ -6,7 +6,7 @@ JOBS ?= $(shell n=$$(nproc 2>/dev/null || echo 2); echo $$((n < 8 ? n : 8)))
 WORKERS = $(shell echo $$(($(JOBS) + 2)))
 UV_COMPILE = $(BIN)/pip install --quiet uv && $(BIN)/uv pip compile pyproject.toml --quiet --all-extras --no-annotate \
 	--no-emit-index-url
-UV_EVERY_PYTHON := --universal --python-version 3.11 --upgrade
+UV_EVERY_PLATFORM := --universal --upgrade
 USUAL := not slow and not nightly
 JOURNEYS := slow
 # With unpinned versions, deprecation warnings between third-party packages must not fail the tests.
@@ -22,7 +22,7 @@ TORTURE_RUN := --duration 35s
 TORTURE_ROLES := --duration 26s
 # Lockstep needs real processes, and so Linux.
 TORTURE_SIMULATE := --for 15s $(if $(filter Linux,$(shell uname -s)),--lockstep 2)
-TOOLCHAINS := python=3.11 python=3.12 python=3.13 python=3.14 go=1.15 go openjdk=17 openjdk
+TOOLCHAINS := python go=1.15 go openjdk=17 openjdk
 SLOW_WITH_ETCD := tests/harness/runs/test_known_systems_slow.py tests/harness/backends/boxes/disk/test_databases.py
 # These nightly tests are parts of their own.
 STARTS := tests/harness/systems/bundled/test_starts.py
@@ -77,7 +77,7 @@ set-up:
 	@PYTHON="$(PYTHON)" .ci/set-up
 
 lock: set-up ## update constraints.txt, which `make` installs from, to the newest package versions
-	@$(UV_COMPILE) $(UV_EVERY_PYTHON) --custom-compile-command 'make lock' --output-file constraints.txt
+	@$(UV_COMPILE) $(UV_EVERY_PLATFORM) --custom-compile-command 'make lock' --output-file constraints.txt
 
 # The environment may have a SYSTEM for another purpose, so there it counts only if it names a Python file.
 OWN_SYSTEM = $(or $(filter command line,$(origin SYSTEM)),$(findstring .py,$(value SYSTEM)))
@@ -153,7 +153,7 @@ test-oldest: set-up ## run the tests with the oldest versions of all packages th
 	@.venv-oldest/bin/python -m pytest -q -n $(WORKERS) --dist worksteal -m "$(USUAL)" $(UNPINNED) $(OLD_HYPOTHESIS)
 
 test-newest: set-up ## run the tests with the newest versions of all packages
-	@mkdir -p build && $(UV_COMPILE) $(UV_EVERY_PYTHON) --output-file build/newest.txt
+	@mkdir -p build && $(UV_COMPILE) $(UV_EVERY_PLATFORM) --output-file build/newest.txt
 	@VENV=.venv-newest CONSTRAINTS=build/newest.txt PYTHON="$(PYTHON)" .ci/set-up
 	@.venv-newest/bin/python -m pytest -q -n $(WORKERS) --dist worksteal -m "$(USUAL)" $(UNPINNED) --hypothesis-profile explore
 

@@ -33,7 +33,7 @@ class Checkout:
         shutil.copy(SCRIPT, self.folder / ".ci")
         for name in ("pyproject.toml", "constraints.txt"):
             (self.folder / name).write_text(name)
-        self.offer("python3", "3.12")
+        self.offer("python3", "3.15")
 
     def offer(self, name: str, version: str) -> None:
         """``version`` empty: it is too old."""
@@ -60,7 +60,7 @@ def checkout(tmp_path: Path) -> Checkout:
 
 
 def test_second_set_up_does_nothing(checkout: Checkout) -> None:
-    assert checkout.set_up() == ["venv 3.12", "pip"]
+    assert checkout.set_up() == ["venv 3.15", "pip"]
     assert checkout.set_up() == []
     assert checkout.said == ""
 
@@ -75,43 +75,43 @@ def test_changed_constraints_update_the_existing_environment(checkout: Checkout)
 def test_interrupted_set_up_starts_from_scratch(checkout: Checkout) -> None:
     broken = Path(f"{checkout.log}.broken")
     broken.touch()
-    assert checkout.set_up(code=1) == ["venv 3.12", "pip"]
+    assert checkout.set_up(code=1) == ["venv 3.15", "pip"]
     broken.unlink()
-    assert checkout.set_up() == ["venv 3.12", "pip"]
+    assert checkout.set_up() == ["venv 3.15", "pip"]
     (checkout.folder / "constraints.txt").write_text("click==9")
     broken.touch()
     assert checkout.set_up(code=1) == ["pip"]
     broken.unlink()
-    assert checkout.set_up() == ["venv 3.12", "pip"]
+    assert checkout.set_up() == ["venv 3.15", "pip"]
 
 
 def test_a_moved_folder_gets_a_new_environment(checkout: Checkout) -> None:
     checkout.set_up()
     checkout.folder = checkout.folder.rename(checkout.folder.with_name("a folder with blanks"))
-    assert checkout.set_up() == ["venv 3.12", "pip"]
+    assert checkout.set_up() == ["venv 3.15", "pip"]
 
 
 def test_choosing_another_python_recreates_the_environment_once(checkout: Checkout) -> None:
     checkout.set_up()
-    checkout.offer("python3.13", "3.13")
+    checkout.offer("python3.16", "3.16")
     assert checkout.set_up() == [], "the present one is good enough"
-    assert checkout.set_up(PYTHON="python3.13") == ["venv 3.13", "pip"]
+    assert checkout.set_up(PYTHON="python3.16") == ["venv 3.16", "pip"]
     assert checkout.set_up() == [], "the one that was asked for stays"
     (checkout.folder / ".venv" / "bin" / "python").unlink()
-    assert checkout.set_up() == ["venv 3.12", "pip"], "the system took its Python away"
+    assert checkout.set_up() == ["venv 3.15", "pip"], "the system took its Python away"
 
 
 def test_tested_python_is_preferred_and_too_old_python_is_refused(checkout: Checkout) -> None:
     checkout.offer("python3", "3.19")
-    checkout.offer("python3.14", "3.14")
-    assert checkout.set_up() == ["venv 3.14", "pip"]
+    checkout.offer("python3.15", "3.15")
+    assert checkout.set_up() == ["venv 3.15", "pip"]
     checkout.offer("python3", "")
     assert checkout.set_up(code=1, PYTHON="python3") == []
-    assert "Python 3.11 or newer" in checkout.said
+    assert "Python 3.15 or newer" in checkout.said
 
 
 def test_failed_set_up_says_if_python_is_newer_than_the_pinned_constraints(checkout: Checkout) -> None:
-    for name in ("python3", "python3.14", "python3.13", "python3.12", "python3.11"):
+    for name in ("python3", "python3.15"):
         checkout.offer(name, "3.19" if name == "python3" else "")
     Path(f"{checkout.log}.broken").touch()
     checkout.set_up(code=1)
@@ -119,7 +119,7 @@ def test_failed_set_up_says_if_python_is_newer_than_the_pinned_constraints(check
 
 
 def test_error_explains_how_to_choose_a_python_if_none_fits(checkout: Checkout) -> None:
-    for name in ("python3", "python3.14", "python3.13", "python3.12", "python3.11"):
+    for name in ("python3", "python3.15"):
         checkout.offer(name, "")
     assert checkout.set_up(code=1) == []
     assert "make PYTHON=" in checkout.said

@@ -27,7 +27,6 @@ from harness.backends.virtual.stacks.tools import TOOLS, Tool
 from harness.ipc.syscalls import memfd_create
 from paxos_impl.ipc.seq_queue import MAX_FRAME_BYTES, SeqQueue
 
-MIN_PYTHON = (3, 11)
 SYNCS = 20
 BROWSERS = ("chromium", "chromium-browser", "google-chrome", "chrome")
 _PR_SET_PDEATHSIG = 1
@@ -64,8 +63,6 @@ def _run_probe(name: str, probe: Callable[[], str], *, required: bool) -> Findin
 
 
 def _python() -> str:
-    if sys.version_info < MIN_PYTHON:
-        raise Missing(f"{sys.version.split()[0]}; at least {'.'.join(map(str, MIN_PYTHON))} is needed")
     return f"{sys.version.split()[0]} ({sys.implementation.name})"
 
 

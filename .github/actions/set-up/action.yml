@@ -6,7 +6,7 @@ runs:
   steps:
     - uses: actions/setup-python@v6
       with:
-        python-version: "3.11"
+        python-version: "3.15"
         cache: pip
         cache-dependency-path: constraints.txt
     - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0

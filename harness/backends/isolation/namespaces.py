@@ -1,4 +1,4 @@
-"""ctypes wrappers for the namespace and mount system calls that Python 3.11 lacks.
+"""The system calls for namespaces and mounts, with errors that say what has failed.
 
 An unprivileged process can create all of these namespaces from inside a *user* namespace, where it counts as root.
 """

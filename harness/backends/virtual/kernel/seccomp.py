@@ -162,13 +162,8 @@ def last_error() -> OSError:
     return OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
 
-def _ioctl_without_retry(fd: int, request: int, buffer: bytearray) -> int:
+def interruptible_ioctl(fd: int, request: int, buffer: bytearray) -> int:
+    """Raises InterruptedError when a signal arrives, whereas ``fcntl.ioctl`` would try again."""
     if libc.ioctl(fd, ctypes.c_ulong(request), (ctypes.c_char * len(buffer)).from_buffer(buffer)) < 0:
         raise last_error()
     return 0
-
-
-interruptible_ioctl: Callable[[int, int, bytearray], int] = (
-    fcntl.ioctl if sys.version_info < (3, 14) else _ioctl_without_retry
-)
-"""Raises InterruptedError when a signal arrives. Since Python 3.14, ``fcntl.ioctl`` would try again instead."""

@@ -9,6 +9,7 @@ A layer is a tar file. It deletes files of earlier layers with *whiteouts*: an e
 
 import errno
 import gzip
+from compression import zstd
 import hashlib
 import os
 import posixpath
@@ -131,9 +132,7 @@ def _decompressed(layer: IO[bytes]) -> Any:
     magic = layer.read(4)
     layer.seek(0)
     if ZSTD_FRAME.fullmatch(magic):
-        import zstandard
-
-        return zstandard.ZstdDecompressor().stream_reader(layer, read_across_frames=True)
+        return zstd.open(layer)
     return gzip.open(layer) if magic.startswith(b"\x1f\x8b") else layer
 
 

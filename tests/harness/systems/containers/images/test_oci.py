@@ -7,7 +7,7 @@ import signal
 import tarfile
 
 import pytest
-import zstandard
+from compression import zstd
 
 from harness.systems.containers.images.cache import obtain
 from harness.systems.containers.images.formats import ARCHITECTURE
@@ -76,7 +76,7 @@ def test_configuration_manifest_and_layer_are_verified(tmp_path, algorithm, mark
 
 def test_zstd_layer_may_begin_with_a_skippable_frame(tmp_path):
     layout = Layout(tmp_path)
-    image = layout.image(entry("a"), compress=lambda data: b"\x5e\x2a\x4d\x18\2\0\0\0hi" + zstandard.compress(data))
+    image = layout.image(entry("a"), compress=lambda data: b"\x5e\x2a\x4d\x18\2\0\0\0hi" + zstd.compress(data))
     assert (layout.unpack(image) / "a").exists()
 
 

@@ -9,6 +9,7 @@ import tarfile
 from contextlib import suppress
 
 import pytest
+from compression import zstd
 
 from harness.systems.containers.images import cache as image_cache
 from harness.systems.containers.images.cache import cached, obtain
@@ -62,8 +63,7 @@ def test_every_format_gives_the_same_files_and_digest(tmp_path):
 
 
 def test_zstd_compressed_layers_are_unpacked(tmp_path):
-    compress = pytest.importorskip("zstandard").compress
-    assert files(unpack(tmp_path, LAYER, compress=compress).root) == {"bin/kv": b"program"}
+    assert files(unpack(tmp_path, LAYER, compress=zstd.compress).root) == {"bin/kv": b"program"}
 
 
 def test_a_directory_is_identified_by_its_content(tmp_path):
