@@ -14,8 +14,6 @@ WARNED := -W default::DeprecationWarning
 # These tests depend on how the pinned msgspec writes a schema, and reports the signatures of its own methods.
 UNPINNED := $(WARNED) --deselect 'tests/harness/documents/test_pages.py::test_a_generated_page_is_not_stale[schemas/plan.schema.json]' \
 	--deselect tests/reports/formats/test_machine_readers.py::test_the_committed_schema_is_not_stale
-# Older versions of Hypothesis warn about their own random generator if the garbage collector has frozen it.
-OLD_HYPOTHESIS := -W 'ignore:It looks like `register_random`'
 # The options of the four parts of `make torture`. With start-up and reports, they must fit into two minutes on two cores.
 TORTURE_ORDERS := --for 10s
 TORTURE_RUN := --duration 35s
@@ -150,7 +148,7 @@ test-oldest: set-up ## run the tests with the oldest versions of all packages th
 	@mkdir -p build && $(subst --all-extras,--extra dev,$(UV_COMPILE)) --resolution lowest-direct --only-binary :all: --python $(BIN)/python \
 		--output-file build/oldest.txt
 	@VENV=.venv-oldest CONSTRAINTS=build/oldest.txt PYTHON="$(PYTHON)" .ci/set-up
-	@.venv-oldest/bin/python -m pytest -q -n $(WORKERS) --dist worksteal -m "$(USUAL)" $(UNPINNED) $(OLD_HYPOTHESIS)
+	@.venv-oldest/bin/python -m pytest -q -n $(WORKERS) --dist worksteal -m "$(USUAL)" $(UNPINNED)
 
 test-newest: set-up ## run the tests with the newest versions of all packages
 	@mkdir -p build && $(UV_COMPILE) $(UV_EVERY_PLATFORM) --output-file build/newest.txt

@@ -4,20 +4,15 @@ pytest imports this module in every project that shares the environment. It is o
 of it until a test asks for the fixture, because a project may have its own ``harness`` or ``reports`` package.
 """
 
-from __future__ import annotations
-
 import sys
 from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import find_spec
 from pathlib import Path
-from typing import TYPE_CHECKING
+lazy from collections.abc import Sequence
 
 import pytest
 
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from harness.pytest_fixture import Torture
+lazy from harness.pytest_fixture import Torture
 
 _PACKAGES = ("harness", "nemesis", "paxos_impl", "reports")
 

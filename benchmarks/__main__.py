@@ -5,8 +5,6 @@ it measures. A module may instead have a ``main`` that takes ``--quick`` and pri
 subprocess.
 """
 
-from __future__ import annotations
-
 import ast
 import datetime
 import importlib
@@ -75,7 +73,7 @@ def load_results() -> dict[str, Result]:
     """The saved results by name; empty if there are none, or if their format is outdated."""
     try:
         return msgspec.json.decode(RESULTS.read_bytes(), type=dict[str, Result])
-    except (FileNotFoundError, msgspec.ValidationError):
+    except FileNotFoundError, msgspec.ValidationError:
         return {}
 
 

@@ -4,8 +4,6 @@ Each variant has three etcd nodes and the same client. On loopback the nodes syn
 In boxes they sync to the simulated disk, which does not wait for the real one.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil
@@ -193,7 +191,7 @@ def puts(orders: SeqQueue, addresses: list[str]) -> None:
             connection.settimeout(ANSWER_S)
             _put(connection, 0)
             break
-        except (OSError, CallFailed):
+        except OSError, CallFailed:
             if time.monotonic() > until:
                 raise
             time.sleep(0.02)

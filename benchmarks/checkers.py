@@ -5,8 +5,6 @@ Porcupine's figures (commit 55508eb, Go 1.27) were measured separately, on the s
 They appear only in rows that time the whole command, including start-up and reading the file.
 """
 
-from __future__ import annotations
-
 import itertools
 import random
 import resource

@@ -1,7 +1,5 @@
 """Starts the processes of a benchmark, and makes sure that they are killed when it ends."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

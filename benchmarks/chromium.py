@@ -1,7 +1,5 @@
 """A headless Chromium, driven over its debugging pipe: no port, no driver program, nothing but the standard library."""
 
-from __future__ import annotations
-
 import json
 import os
 import select

@@ -1,7 +1,5 @@
 """Start-up time of the command line: ``torture --help`` in a fresh process."""
 
-from __future__ import annotations
-
 import statistics
 import subprocess
 import sys

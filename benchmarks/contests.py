@@ -4,8 +4,6 @@ Alternating (A B B A) cancels slow drift on a shared machine.
 A system that is not installed is reported with its install command.
 """
 
-from __future__ import annotations
-
 import math
 import tempfile
 from collections.abc import Callable, Iterator, Sequence

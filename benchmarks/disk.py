@@ -1,7 +1,5 @@
 """The speed of a boxed node's simulated disk, compared with this machine's disk and memory."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -4,8 +4,6 @@ The wait lasts from the killed leader's last reply to its successor's first repl
 the minimum election timeout; each actual timeout is between one and two times that.
 """
 
-from __future__ import annotations
-
 import statistics
 import tempfile
 from collections.abc import Callable, Sequence

@@ -3,8 +3,6 @@
 Clusters are measured in a closed loop: each client has one write in flight, and writes are counted after a warm-up.
 """
 
-from __future__ import annotations
-
 import os
 import platform
 import statistics

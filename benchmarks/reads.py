@@ -3,8 +3,6 @@
 All clients only read. The log is on disk and synced.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import get_args
 

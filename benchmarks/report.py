@@ -5,8 +5,6 @@ process, and a headless Chromium opens it. Opening is timed from the request unt
 loaded.
 """
 
-from __future__ import annotations
-
 import json
 import resource
 import shutil

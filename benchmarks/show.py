@@ -1,7 +1,5 @@
 """Reports as tables on the console and as the page ``docs/internals/benchmarks.md``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Protocol
 

@@ -4,8 +4,6 @@ For a sample of planted bugs, the first failing plan of the default strategy is 
 unmodified code. Times are processor time, which other work on the machine hardly affects.
 """
 
-from __future__ import annotations
-
 import math
 import statistics
 import time

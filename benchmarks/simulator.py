@@ -4,8 +4,6 @@ An event is one step of a node, or one delivery decision of the network. Single-
 other work on the machine hardly affects. Parallel jobs and lockstep need several processes, so they use wall time.
 """
 
-from __future__ import annotations
-
 import gc
 import statistics
 import tempfile

@@ -3,8 +3,6 @@
 A *pause* is a time without a reply to any client. *Leaderships* counts how often a node completed phase 1.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 import statistics

@@ -1,7 +1,5 @@
 """Programs in virtual time: speed, exact replay, the cost of an intercepted call, and how runs scale."""
 
-from __future__ import annotations
-
 import os
 import statistics
 import sys

@@ -3,8 +3,6 @@
 ``SYSTEMS`` in the environment names other systems to measure, separated by commas.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

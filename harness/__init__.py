@@ -5,8 +5,6 @@
 They are imported on first use, so that ``import harness`` stays fast.
 """
 
-from __future__ import annotations
-
 from importlib import import_module
 
 TYPE_CHECKING = False  # type checkers take this name as true; importing it from `typing` would be slow

@@ -158,7 +158,7 @@ def run_and_exit(command: click.Command, name: str, args: list[str] | None = Non
             code: Any = command.main(arguments, prog_name=name, standalone_mode=False, color=colour)
             if sys.stdout is not None:
                 sys.stdout.flush()
-    except (OutputClosed, BrokenPipeError):
+    except OutputClosed, BrokenPipeError:
         _discard_output()
         sys.exit(EXIT_OUTPUT_CLOSED)
     except (Exception, KeyboardInterrupt) as error:

@@ -48,7 +48,7 @@ def sync_path(path: Path) -> None:
     """Make a file's content or a directory's names durable, if it exists and its file system can. Raises OSError."""
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK)
-    except (FileNotFoundError, PermissionError):
+    except FileNotFoundError, PermissionError:
         return
     try:
         os.fsync(descriptor)

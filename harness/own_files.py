@@ -10,14 +10,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from types import ModuleType
-from typing import Any, TypeVar, overload
+from typing import Any, overload
 
 import harness
 from harness.errors import UserError
 from harness.trust import admit_file
 from paxos_impl.source_modules import importing_from, line_of, run_as_module
-
-Base = TypeVar("Base")
 
 
 def is_own_file(name: str) -> bool:
@@ -47,7 +45,7 @@ def name_of(class_: type, directory: str = "") -> str:
 
 
 @overload
-def load_class(name: str, base: type[Base], what: str) -> type[Base]: ...
+def load_class[Base](name: str, base: type[Base], what: str) -> type[Base]: ...
 @overload
 def load_class(name: str, base: tuple[type, ...], what: str) -> type: ...
 def load_class(name: str, base: type | tuple[type, ...], what: str) -> type:

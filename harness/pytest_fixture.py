@@ -10,8 +10,6 @@
 * If another version of the harness has recorded a plan, its passes do not count. A retest of it is skipped unless it fails.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re
@@ -24,21 +22,18 @@ from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
 from types import ModuleType
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 import pytest
 
 from harness.text.times import instant
+lazy from harness.api.options import SystemLike
+lazy from harness.campaigns.tally import CampaignResult
+lazy from harness.failures.reproducing.retest import RetestResult
+lazy from harness.record.results import Results, Violation
+lazy from harness.runs.result import RunResult
+lazy from reports.text.failure import Explained, FailureSummary
 
-if TYPE_CHECKING:
-    from harness.api.options import SystemLike
-    from harness.campaigns.tally import CampaignResult
-    from harness.failures.reproducing.retest import RetestResult
-    from harness.record.results import Results, Violation
-    from harness.runs.result import RunResult
-    from reports.text.failure import Explained, FailureSummary
-
-Result = TypeVar("Result")
 PASSES_TO_FORGET = 3
 FAULTS_SHOWN = 6
 EXPLAIN_S = 60.0
@@ -250,7 +245,7 @@ def _explain(run: Path) -> None:
         render(run, pictures=False)
 
 
-def _call_or_fail(function: Callable[..., Result], **arguments: Any) -> Result:
+def _call_or_fail[Result](function: Callable[..., Result], **arguments: Any) -> Result:
     """Call ``function``. A user error or a harness error fails the test with its message and no traceback."""
     from harness.errors import HarnessFault, UserError, is_users_mistake
 

@@ -8,9 +8,7 @@ arguments, so later choices do not shift when an earlier one has a different res
 
 import random
 from collections.abc import Callable, Mapping, Sequence
-from typing import TypeVar
 
-T = TypeVar("T")
 Draw = Callable[[], float]
 
 
@@ -29,11 +27,11 @@ def between(draw: Draw, lowest: int, highest: int) -> int:
     return lowest + below(draw, highest - lowest + 1)
 
 
-def choice(draw: Draw, items: Sequence[T]) -> T:
+def choice[T](draw: Draw, items: Sequence[T]) -> T:
     return items[below(draw, len(items))]
 
 
-def sample(draw: Draw, items: Sequence[T], count: int) -> list[T]:
+def sample[T](draw: Draw, items: Sequence[T], count: int) -> list[T]:
     """``count`` different items, in random order (all of them if there are fewer)."""
     pool = list(items)
     count = min(count, len(pool))
@@ -43,7 +41,7 @@ def sample(draw: Draw, items: Sequence[T], count: int) -> list[T]:
     return pool[:count]
 
 
-def weighted(draw: Draw, weights: Mapping[T, float]) -> T:
+def weighted[T](draw: Draw, weights: Mapping[T, float]) -> T:
     """One key, with a probability in proportion to its weight (in the order of the mapping; the sum is positive)."""
     point = draw() * sum(weights.values())
     chosen: T | None = None

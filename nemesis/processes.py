@@ -16,8 +16,6 @@ Rules
   why), so that no process stays stopped and no core stays busy.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

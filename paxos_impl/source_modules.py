@@ -8,6 +8,8 @@ import sys
 import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager
+from importlib.machinery import ModuleSpec, SourceFileLoader
+from importlib.util import module_from_spec
 from types import ModuleType
 
 
@@ -16,7 +18,7 @@ def run_as_module(name: str, source: str | bytes, filename: str, **attributes: s
 
     Tracebacks name ``filename``. The module has the ``attributes``, such as ``__file__``, before its first line runs.
     """
-    module = ModuleType(name)
+    module = module_from_spec(ModuleSpec(name, SourceFileLoader(name, filename), origin=filename))
     vars(module).update(attributes)
     sys.modules[name] = module  # where pickle, inspect and annotations look for its classes
     try:

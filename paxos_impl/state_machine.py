@@ -2,13 +2,11 @@
 
 from abc import ABC
 from collections.abc import Callable
-from typing import Any, ClassVar, Self, TypeVar
+from typing import Any, ClassVar, Self
 
 from paxos_impl.errors import SetupError
 from paxos_impl.library.attributes import attributes_of
 from paxos_impl.library.methods import READ_ONLY_MARK, commands_of, no_such_command
-
-_Function = TypeVar("_Function", bound=Callable[..., Any])
 
 
 class StateMachine(ABC):  # noqa: B024 (subclasses may have abstract methods)
@@ -66,7 +64,7 @@ class StateMachine(ABC):  # noqa: B024 (subclasses may have abstract methods)
         attributes_of(self.__class__).restore(self, snapshot)
 
 
-def read_only(method: _Function) -> _Function:
+def read_only[Function: Callable[..., Any]](method: Function) -> Function:
     """Mark a method that changes nothing. The leader answers it without the log, and never from a stale state."""
     setattr(method, READ_ONLY_MARK, True)
     return method

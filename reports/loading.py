@@ -4,16 +4,15 @@ A missing or damaged file never stops a report: it is skipped, with an entry in 
 Files have raw timestamps. The model counts from ``started_ns``, the start of the run.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import json
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any
 
 import msgspec
 import numpy as np
+lazy import pandas as pd
 
 from harness.record.agent_events import AgentEvents
 from harness.record.availability import kind_of, reads_in
@@ -39,17 +38,11 @@ from reports.model import OUTCOMES, RunModel
 from reports.protocol import Protocol
 from reports.wording import shown
 
-if TYPE_CHECKING:
-    import pandas as pd  # slow to import, and the report of a campaign does not need it
-
 READ_ERRORS = (OSError, msgspec.MsgspecError, ValueError)
 """The errors that reading a damaged file raises."""
 MIN_DURATION_NS = 1_000_000
 """Even an empty run needs a time axis."""
 _ROLE_ORDER = {"p": 0, "a": 1, "l": 2}
-Part = TypeVar("Part")
-Row = TypeVar("Row", Operation, FaultEvent, AgentEvent)
-Rows = TypeVar("Rows")
 _AgentFile = tuple[tuple[str, int], AgentEvents]
 
 
@@ -124,7 +117,7 @@ def _with_recovery_times(model: RunModel) -> RunModel:
     return dataclasses.replace(model, faults=faults, final_faults=tuple(map(measured, model.final_faults)))
 
 
-def _read_or_warn(read: Callable[[], Part], missing: Part, name: str, warnings: list[str]) -> Part:
+def _read_or_warn[Part](read: Callable[[], Part], missing: Part, name: str, warnings: list[str]) -> Part:
     try:
         return read()
     except FileNotFoundError:
@@ -147,14 +140,16 @@ def _read_json_object(path: Path) -> dict[str, Any]:
     return found
 
 
-def _rows(
+def _rows[Row: (Operation, FaultEvent, AgentEvent)](
     directory: Path, folder: str, row: type[Row], read: Callable[[Iterable[Row]], list[Row]], warnings: list[str]
 ) -> list[Row]:
     paths = sorted((directory / folder).glob("*.rows"))
     return [one for path in paths for one in _read_file(path, row, read, warnings)]
 
 
-def _read_file(path: Path, row: type[Row], read: Callable[[Iterable[Row]], Rows], warnings: list[str]) -> Rows:
+def _read_file[Row: (Operation, FaultEvent, AgentEvent), Rows](
+    path: Path, row: type[Row], read: Callable[[Iterable[Row]], Rows], warnings: list[str]
+) -> Rows:
     name = f"{path.parent.name}/{path.name}"
     try:
         file = RowFile(path, row)

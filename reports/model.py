@@ -5,8 +5,6 @@
 * An *agent* is a node of the built-in Paxos. A fault has *landed* if there is evidence that it took effect.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
@@ -14,11 +12,12 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import repeat
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import msgspec
 import numpy as np
 import numpy.typing as npt
+lazy import pandas as pd
 
 from harness.checkers.case import Case
 from harness.checkers.recorded.availability import UNMEASURED, service_level_of
@@ -43,11 +42,7 @@ from nemesis.plan.clockless_steps import STEP_NOTE
 from reports.figures.palette import DEVICE_COLOURS
 from reports.protocol import Protocol
 from reports.statistics import Floats, windowed_counts
-
-if TYPE_CHECKING:
-    import pandas as pd  # slow to import, and the report of a campaign does not need it
-
-    from harness.record.terms import Term
+lazy from harness.record.terms import Term
 
 DAMAGE_ERRORS = (OSError, ValueError, LookupError, msgspec.MsgspecError)
 """A damaged file must not stop a report."""
@@ -255,7 +250,7 @@ class RunModel:
         columns = (due_ns, table["invoke_ns"], table["end_ns"], table["outcome"] == "ok", table["reads"], is_weak)
         has_nodes = self.typed_plan is not None and plugin_for(self.typed_plan).asks_one_node
         nodes = table["node"].tolist() if has_nodes else repeat(NO_NODE)
-        return list(map(Attempt, *(column.tolist() for column in columns), nodes))
+        return list(map(Attempt, *(column.tolist() for column in columns), nodes, strict=False))
 
     @cached_property
     def _case(self) -> Case | None:

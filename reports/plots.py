@@ -294,7 +294,8 @@ def _draw_scatter(panel: Axes, model: RunModel) -> None:
     for series in ("ok", "read", "fail", "info", "unstarted"):
         colour = SERIES_COLOURS[series]
         rows = table[table["series"] == series]
-        style = {"markerfacecolor": colour, "markeredgecolor": colour} | _SUCCESSES.get(series, _OUTLINES)
+        style: dict[str, Any] = {"markerfacecolor": colour, "markeredgecolor": colour}
+        style |= _SUCCESSES.get(series, _OUTLINES)
         label = f"{SERIES_WORDS[series]} ({count(model.series_counts[series])})"
         seconds = rows["intended_ns"].to_numpy() / 1e9
         panel.plot(seconds, _latency_ms(rows), linestyle="", marker=SERIES_MARKERS[series], label=label, **style)
@@ -488,7 +489,7 @@ def _draw_times(panel: Axes, values: Sequence[int | str], limit_ns: float) -> No
     for row, value in enumerate(values):
         if isinstance(value, str):
             colour = OUTAGE if value == "never" else QUIET
-            panel.text(0.015 * limit_ns, row, value, **_BAR_LABEL | {"color": colour})
+            panel.text(0.015 * limit_ns, row, value, **_BAR_LABEL).set_color(colour)
         else:
             panel.barh(row, value, height=0.62, color=OUTCOME_COLOURS["ok"])
             panel.text(value + 0.015 * limit_ns, row, _ascii_span(value), **_BAR_LABEL)

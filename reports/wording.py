@@ -52,7 +52,7 @@ def _plain(value: Any) -> str:
         return f"deleted by {value['tombstone']}"
     try:
         return json.dumps(value, ensure_ascii=False)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return repr(value)
 
 

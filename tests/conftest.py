@@ -1,7 +1,5 @@
 """Settings that make all tests independent of the machine's speed and of how pytest was started."""
 
-from __future__ import annotations
-
 import gc
 import importlib
 import math

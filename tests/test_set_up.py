@@ -3,8 +3,6 @@
 A stand-in for Python writes down what it is asked to do, so nothing is fetched or installed here.
 """
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from pathlib import Path

@@ -44,7 +44,7 @@ def read_results(commit: str) -> dict[str, Result]:
         return {}
     try:
         stored = msgspec.json.decode(RESULTS.read_bytes(), type=dict[str, Result])
-    except (FileNotFoundError, msgspec.DecodeError):
+    except FileNotFoundError, msgspec.DecodeError:
         return {}
     return {part: result for part, result in stored.items() if result.commit == commit}
 

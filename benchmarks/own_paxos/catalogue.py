@@ -57,10 +57,10 @@ class Subject(NamedTuple):
             return [f"--system={self.folder / Path(self.system).name}", *setting, *size]
         return [f"--system={PROGRAMS / _SCALED}", *setting, f"--set=slower={slower}", *size]
 
-    def with_learners_only(self) -> "Subject":
+    def with_learners_only(self) -> Subject:
         return self._replace(system=f"{Path(self.system).parent}/learners_only.py")
 
-    def with_queued_lines(self) -> "Subject":
+    def with_queued_lines(self) -> Subject:
         return self._replace(system=self.system.replace("/system.py", "/queued_lines.py"))
 
     @property

@@ -1,7 +1,5 @@
 """Systems that are measured side by side: one file each. This module defines their interface."""
 
-from __future__ import annotations
-
 import socket
 from contextlib import ExitStack
 from pathlib import Path

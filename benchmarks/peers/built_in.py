@@ -1,7 +1,5 @@
 """The built-in Paxos as ``torture run`` runs it, without faults: real processes, a client process, full recording."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 One client process talks gRPC to the leader over one connection, as a client library would.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import time
@@ -114,5 +112,5 @@ def _status(port: int) -> dict[str, Any] | None:
         with urllib.request.urlopen(request, timeout=2) as answer:
             status: dict[str, Any] = json.load(answer)
             return status
-    except (urllib.error.URLError, OSError):
+    except urllib.error.URLError, OSError:
         return None

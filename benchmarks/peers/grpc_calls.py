@@ -8,8 +8,6 @@ success.
 A client library would use several times as much CPU, and take it from the servers that are being measured.
 """
 
-from __future__ import annotations
-
 import socket
 import struct
 

@@ -4,8 +4,6 @@ Its clients cannot wait for replies, so all requests are sent at once and timed 
 Each request is one Paxos instance. It keeps nothing on disk, and may hang, so its time is bounded.
 """
 
-from __future__ import annotations
-
 import importlib.util
 import select
 import sys

@@ -3,8 +3,6 @@
 An orderly shutdown takes seconds and may hang, so the caller kills this process.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import time

@@ -4,8 +4,6 @@
 has no client protocol, so the load is generated inside the leader's process, which saves it a network round trip.
 """
 
-from __future__ import annotations
-
 import importlib.util
 import select
 import sys

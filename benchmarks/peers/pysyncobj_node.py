@@ -3,8 +3,6 @@
 The leader generates the load and prints the outcome as JSON; the others serve until they are killed.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from functools import partial

@@ -148,6 +148,6 @@ class _Experiment:
         outcome: OperationType = "ok"
         try:
             await client.call("write", "key", VALUE)
-        except (paxos_impl.NotExecuted, paxos_impl.OutcomeUnknown):
+        except paxos_impl.NotExecuted, paxos_impl.OutcomeUnknown:
             outcome = "info"
         self.history.append(Operation(outcome, time.monotonic_ns(), number, 1, "write", "key"))

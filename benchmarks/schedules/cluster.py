@@ -49,7 +49,7 @@ class _Crashed(Exception):
 class Host:
     """One node's machine, as its agent sees it."""
 
-    def __init__(self, cluster: "ModelledCluster", number: int) -> None:
+    def __init__(self, cluster: ModelledCluster, number: int) -> None:
         self._cluster = cluster
         self.number = number
         self.random = cluster.random

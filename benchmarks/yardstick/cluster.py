@@ -1,7 +1,5 @@
 """Three simulated nodes. Like the harness, the cluster knows only what they print."""
 
-from __future__ import annotations
-
 import heapq
 import itertools
 from collections.abc import Callable

@@ -13,7 +13,6 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from random import Random
-from typing import TypeVar
 
 import click
 import msgspec
@@ -26,8 +25,6 @@ from harness.files import write_atomically
 
 STALL_PATIENCE = 60
 """The runs within which a mutant must fail once only stalls are wanted. They are rare, and nearly all show that soon."""
-
-Line = TypeVar("Line")
 
 
 class Candidate(msgspec.Struct, frozen=True):
@@ -45,7 +42,7 @@ def read_draw(folder: Path) -> dict[str, Candidate]:
     return msgspec.json.decode((folder / "draw.json").read_bytes(), type=dict[str, Candidate])
 
 
-def read_lines(file: Path, kind: type[Line]) -> list[Line]:
+def read_lines[Line](file: Path, kind: type[Line]) -> list[Line]:
     return msgspec.json.Decoder(kind).decode_lines(file.read_bytes()) if file.exists() else []
 
 

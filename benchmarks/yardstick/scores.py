@@ -24,7 +24,7 @@ class Setting(msgspec.Struct, frozen=True):
     budget_s: float
 
     @classmethod
-    def of(cls, torture: Path | None, seed: int, budget_s: float) -> "Setting":
+    def of(cls, torture: Path | None, seed: int, budget_s: float) -> Setting:
         checkout = torture.parent if torture else ROOT
         commit = subprocess.run(["git", "rev-parse", "--short", "HEAD"], cwd=checkout, capture_output=True, text=True)
         return cls((str(torture),) if torture else OWN_TORTURE, commit.stdout.strip(), seed, budget_s)

@@ -1,16 +1,13 @@
 """How the public functions report progress and learn of interrupts."""
 
-from __future__ import annotations
-
 import signal
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
-if TYPE_CHECKING:
-    from harness.campaigns.tally import CampaignState
-    from harness.runs.progress import Status
-    from nemesis.plan import Plan
+lazy from harness.campaigns.tally import CampaignState
+lazy from harness.runs.progress import Status
+lazy from nemesis.plan import Plan
 
 
 class Work(NamedTuple):

@@ -133,7 +133,7 @@ class ClientProcesses:
         self._commands_sent += 1
         try:
             load.queue.put(msgspec.msgpack.encode([command, self._commands_sent]), timeout=1.0)
-        except (queue.Full, EOFError):
+        except queue.Full, EOFError:
             raise BackendError(f"the client process has exited or is stuck; see {self._logs}") from None
         if command == "finish":
             self._wait(lambda: not load.alive(), FINISH_S)

@@ -78,7 +78,7 @@ class LauncherHandle(ABC):
             self.listen()  # the launcher may be blocked on sending a notice
         try:
             send_request(self.control, data, fds)
-        except (BrokenPipeError, ConnectionResetError):
+        except BrokenPipeError, ConnectionResetError:
             raise self._error(self._how_it_ended()) from None
 
     def close(self) -> None:

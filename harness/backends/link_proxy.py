@@ -12,7 +12,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -26,10 +26,9 @@ SWITCHBOARD_ADDRESS = 0xFFFF_FFFE
 _NO_INCARNATION = 0
 """The harness and the proxy never restart."""
 ANSWER_S = 30.0
-Message = TypeVar("Message")
 
 
-class LinkProxy(Generic[Message]):
+class LinkProxy[Message]:
     """The active link faults, and the messages that they delay.
 
     ``commands`` maps additional commands to their handlers. A proxy with its own queue of delayed messages passes

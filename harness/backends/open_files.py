@@ -54,7 +54,7 @@ def written_elsewhere(pids: list[int], folder: Path) -> list[str]:
             try:
                 target = link.readlink()
                 flags = _open_flags(pid, link.name)
-            except (OSError, ValueError):  # it was closed meanwhile
+            except OSError, ValueError:  # it was closed meanwhile
                 continue
             is_file = target.is_absolute()  # unlike "pipe:[123]" or "socket:[456]"
             if is_file and flags & (os.O_WRONLY | os.O_RDWR) and not any(map(target.is_relative_to, ignored)):

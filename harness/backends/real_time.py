@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
 from pathlib import Path
-from typing import Any, ClassVar, Generic, TypeVar
+from typing import Any, ClassVar
 
 import psutil
 
@@ -81,10 +81,7 @@ class Member:
         self.exit_code = None
 
 
-AnyMember = TypeVar("AnyMember", bound=Member)
-
-
-class RealTimeBackend(Generic[AnyMember]):
+class RealTimeBackend[AnyMember: Member]:
     """The part of ``contract.Backend`` that real-time backends share. ``directory``: where the run is recorded."""
 
     death_s: ClassVar[float] = 30.0

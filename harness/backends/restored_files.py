@@ -80,5 +80,5 @@ def link_target(path: str) -> str:
     """Empty unless the path is a symbolic link."""
     try:
         return os.readlink(path)  # noqa: PTH115
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""

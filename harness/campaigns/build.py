@@ -37,7 +37,7 @@ class Build(msgspec.Struct):
             self.label = f"{_hash(self.configuration, sorted(self.files.items()))[:8]} ({today})"
         return True
 
-    def changes_since(self, earlier: "Build") -> list[str]:
+    def changes_since(self, earlier: Build) -> list[str]:
         changed = [path for path, digest in earlier.files.items() if self.files.get(path) != digest]
         if self.configuration != earlier.configuration:
             changed.insert(0, "the system or its settings")
@@ -62,7 +62,7 @@ def read_build(directory: Path) -> Build:
     """The build of a campaign. It has no label if that is unknown."""
     try:
         return msgspec.json.decode(read_document(directory, BUILD), type=Build)
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return Build()
 
 

@@ -87,7 +87,7 @@ def _is_readable_plan(path: Path, finding: Finding, losses: list[str]) -> bool:
         load_plan(path)
     except FileNotFoundError:
         return False
-    except (OSError, PlanError):
+    except OSError, PlanError:
         losses.append(f"{path} cannot be read, so this finding is inherited without it: {finding.title}")
         return False
     return True

@@ -4,8 +4,6 @@ Each task carries a copy, and each result returns what its run has added, so wor
 concrete faults, so its plan replays without the memory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path

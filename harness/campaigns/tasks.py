@@ -5,8 +5,6 @@ harness's code, and a worker with different code refuses it. System files and us
 plan.
 """
 
-from __future__ import annotations
-
 import functools
 import itertools
 import re
@@ -295,6 +293,6 @@ def run_alone(
 def _can_be_run(plan: Plan, hang_s: float, make: Callable[[], Executor]) -> bool:
     try:
         call_in_new_worker(make, run_batch, [Task(plan.strategy, plan.seed, plan=plan)], hang_s)
-    except (Exception, SystemExit):
+    except Exception, SystemExit:
         return False
     return True

@@ -4,14 +4,12 @@ The online oracle of the built-in Paxos keeps less state, as it runs at every ev
 """
 
 from collections.abc import Hashable
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
-Instance = TypeVar("Instance", bound=Hashable)
-Evidence = TypeVar("Evidence")
 MAX_SIDES = 16
 
 
-class Learned(NamedTuple, Generic[Evidence]):
+class Learned[Evidence](NamedTuple):
     learner: str
     value: object
     evidence: Evidence
@@ -22,7 +20,7 @@ class Side(NamedTuple):
     learners: set[str]
 
 
-class LearnedValues(Generic[Instance, Evidence]):
+class LearnedValues[Instance: Hashable, Evidence]:
     """Add the values in the order in which they were learned. A learner keeps its name when it restarts."""
 
     def __init__(self) -> None:

@@ -8,7 +8,6 @@ return None if it does not apply to the run. Checkers for one particular system 
 import traceback
 from collections.abc import Callable, Collection, Iterable
 from types import ModuleType
-from typing import TypeVar
 
 from harness.checkers.anomalies.naming import explain_all
 from harness.checkers.blackbox import (
@@ -38,7 +37,6 @@ from harness.trust import UntrustedCode
 from nemesis.plan import Plan
 
 Check = Callable[[Case], CheckResult]
-Result = TypeVar("Result", bound=CheckResult | None)
 
 EVERY_SYSTEM: tuple[ModuleType, ...] = (availability,)
 """Checkers of every run: users' systems, bundled systems and the built-in Paxos."""
@@ -98,7 +96,9 @@ def run_all(checkers: Iterable[tuple[str, str, Callable[[Case], CheckResult | No
     return [result for result in results if result is not None]
 
 
-def guarded(name: str, about: str, check: Callable[[Case], Result], case: Case) -> Result | CheckResult:
+def guarded[Result: CheckResult | None](
+    name: str, about: str, check: Callable[[Case], Result], case: Case
+) -> Result | CheckResult:
     """Run one checker. If it raises, the result is ERROR with the traceback in its stats, never a pass."""
     try:
         return check(case)

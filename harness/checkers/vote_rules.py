@@ -4,7 +4,7 @@ The caller says which votes form a quorum, because it knows the membership, and 
 """
 
 from collections.abc import Callable, Mapping
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 
 class BallotVotes(Protocol):
@@ -13,11 +13,7 @@ class BallotVotes(Protocol):
     def is_for(self, value: Any) -> bool: ...
 
 
-Ballot = TypeVar("Ballot", bound=tuple[Any, ...])
-Votes = TypeVar("Votes", bound=BallotVotes)
-
-
-def rival_ballot(
+def rival_ballot[Ballot: tuple[Any, ...], Votes: BallotVotes](
     ballots: Mapping[Ballot, Votes], ballot: Ballot, value: object, can_choose: Callable[[Votes], bool]
 ) -> Ballot | None:
     """A lower ballot that can choose another value. The value is safe only if there is none (Paxos Made Simple, P2b)."""
@@ -27,6 +23,8 @@ def rival_ballot(
     return None
 
 
-def is_chosen(ballots: Mapping[Ballot, Votes], value: object, is_quorum: Callable[[Votes], bool]) -> bool:
+def is_chosen[Ballot: tuple[Any, ...], Votes: BallotVotes](
+    ballots: Mapping[Ballot, Votes], value: object, is_quorum: Callable[[Votes], bool]
+) -> bool:
     """Whether a quorum has voted for the value in one ballot (Paxos Made Simple, 2.3)."""
     return any(votes.is_for(value) and is_quorum(votes) for votes in ballots.values())

@@ -6,8 +6,6 @@ as a lock: starting a runtime for each refused request would slow the load down.
 processes, and ``external_process.py`` talks to one.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

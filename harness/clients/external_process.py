@@ -6,8 +6,6 @@
 The program may hang, exit or print anything, so no read or write blocks, and every buffer is bounded.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import select

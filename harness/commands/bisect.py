@@ -1,9 +1,7 @@
 """`torture bisect`: which commit introduced a finding or a slowdown?"""
 
-from __future__ import annotations
-
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -21,9 +19,7 @@ from harness.commands.progress import Terminal
 from harness.commands.wrapping import wrapped
 from harness.errors import UserError
 from reports.wording import count, shown
-
-if TYPE_CHECKING:
-    from harness.regression.bisecting.bisection import BisectResult, Target
+lazy from harness.regression.bisecting.bisection import BisectResult, Target
 
 MAX_SUSPECTS = 20
 SECTIONS = {

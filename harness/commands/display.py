@@ -9,8 +9,6 @@ wrong after a resize or a child process's output. Here the cursor rests at the s
 below the cursor is always right. The cursor is never hidden, so even a killed command leaves the terminal usable.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal
@@ -20,12 +18,11 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from types import FrameType
-from typing import TYPE_CHECKING, Protocol, TextIO
+from typing import Protocol, TextIO
+
+lazy from rich.console import Console, RenderableType
 
 from harness.commands.control_characters import one_line
-
-if TYPE_CHECKING:
-    from rich.console import Console, RenderableType
 
 PLAIN_EVERY_S = 5.0
 """Without a terminal, a line of progress is printed after this much silence."""
@@ -56,7 +53,7 @@ def _is_in_background() -> bool:
     """Whether another job has the terminal, as after `torture simulate &`. `fg` and `bg` can change that at any time."""
     try:
         return os.tcgetpgrp(sys.stderr.fileno()) not in (0, os.getpgrp())
-    except (OSError, ValueError):  # it is not the controlling terminal, so there are no jobs
+    except OSError, ValueError:  # it is not the controlling terminal, so there are no jobs
         return False
 
 
@@ -70,7 +67,7 @@ def _is_awaited() -> bool:
         if not local_modes & termios.ICANON or local_modes & termios.TOSTOP:
             return False
         return os.tcgetpgrp(terminal) in {os.getpgid(parent.pid) for parent in psutil.Process().parents()}
-    except (OSError, termios.error, psutil.Error):
+    except OSError, termios.error, psutil.Error:
         return False
 
 

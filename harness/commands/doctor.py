@@ -69,7 +69,7 @@ def command(names: tuple[str, ...], as_json: bool) -> int:
     return exit_code
 
 
-def _examine(entries: Sequence[BackendEntry], *, with_features: bool) -> Generator[Finding, None, None]:
+def _examine(entries: Sequence[BackendEntry], *, with_features: bool) -> Generator[Finding]:
     if with_features:
         yield from probe_features()
     yield from try_backends(entries)

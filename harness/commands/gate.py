@@ -4,10 +4,8 @@ For a baseline, each plan is run once for each *salt*, a number that varies its 
 describes the user's system, and is None for the built-in Paxos.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import click
 import msgspec
@@ -29,11 +27,8 @@ from harness.commands.output import emit_result, print_styled
 from harness.commands.progress import Counter, Terminal
 from harness.errors import UserError, writing_to
 from harness.record.results import EXIT_INTERRUPTED
-
-if TYPE_CHECKING:
-    from harness.regression.repository import Commit
-    from harness.runs.system_plan import PlanOptions
-
+lazy from harness.regression.repository import Commit
+lazy from harness.runs.system_plan import PlanOptions
 
 BUDGET_S = 170.0
 """Without --budget, this sizes the search and the tests. The costs take the time that they need."""

@@ -1,14 +1,12 @@
 """`torture init`: write a system file, from a bundled example or from a Compose file."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import subprocess
 from collections.abc import Sequence
 from importlib import resources
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -17,9 +15,7 @@ from harness.commands.help import Command
 from harness.commands.options import FILE, PATH, json_option
 from harness.commands.output import emit_result
 from harness.errors import UserError
-
-if TYPE_CHECKING:
-    from harness.systems.from_compose.system_file import Compose
+lazy from harness.systems.from_compose.system_file import Compose
 
 TEMPLATE = "my_store.py"
 SPECIFICATION_TEMPLATE = "hotel.py"

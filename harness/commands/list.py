@@ -1,21 +1,17 @@
 """`torture list`: list the stored runs, or the available systems, workloads, faults and so on."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import click
 
 from harness.commands.help import Command
 from harness.commands.options import Name, given_flags, json_option, store_option
 from harness.commands.output import emit_result
-
-if TYPE_CHECKING:
-    from harness.systems.system import System
-    from nemesis.faults import ParameterSpec
-    from nemesis.plan import Plan
+lazy from harness.systems.system import System
+lazy from nemesis.faults import ParameterSpec
+lazy from nemesis.plan import Plan
 
 WHAT = (
     "runs",
@@ -126,7 +122,7 @@ def _print_table(rows: list[dict[str, Any]]) -> None:
         lines.append(cells)
     widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
     for line in lines:
-        click.echo("  ".join(map(str.ljust, line, widths)).rstrip())
+        click.echo("  ".join(map(str.ljust, line, widths, strict=False)).rstrip())
 
 
 def _runs(store: Path) -> list[dict[str, Any]]:

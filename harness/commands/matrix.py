@@ -9,11 +9,9 @@ A *trial* searches for one bug with one strategy, until a run finds ("kills") it
 * ``--systems`` searches for known bugs of real systems instead (``matrix_systems``, ``matrix_releases``).
 """
 
-from __future__ import annotations
-
 import math
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 import msgspec
@@ -31,10 +29,8 @@ from harness.commands.options import (
 from harness.commands.output import emit, emit_result
 from harness.record import state_file
 from harness.record.results import EXIT_INTERRUPTED
-
-if TYPE_CHECKING:
-    from harness.commands.matrix_output import ProgressPrinter
-    from harness.paxos.mutation.summary import MatrixResult
+lazy from harness.commands.matrix_output import ProgressPrinter
+lazy from harness.paxos.mutation.summary import MatrixResult
 
 RECORDED = Path("docs/kill-matrix.json")
 DOCUMENT = Path("docs/reference/kill-matrix.md")

@@ -5,7 +5,7 @@ import math
 import sys
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 from click.core import ParameterSource
@@ -16,7 +16,6 @@ JOBS_MAX = 1024
 PATH = click.Path(path_type=Path)
 FILE = click.Path(path_type=Path, dir_okay=False)
 DIRECTORY = click.Path(path_type=Path, file_okay=False)
-Function = TypeVar("Function", bound=Callable[..., Any])
 
 
 class Duration(click.ParamType[int]):
@@ -101,21 +100,21 @@ def _reserve_stdout(context: click.Context, parameter: click.Parameter, as_json:
     return as_json
 
 
-def trust_option(function: Function) -> Function:
+def trust_option[Function: Callable[..., Any]](function: Function) -> Function:
     text = "Execute the code that the run contains or names, even if you have not run it here before."
     return click.option("--trust", is_flag=True, help=text)(function)
 
 
-def json_option(function: Function) -> Function:
+def json_option[Function: Callable[..., Any]](function: Function) -> Function:
     about = "Print one JSON object, and nothing else, on standard output."
     return click.option("--json", "as_json", is_flag=True, callback=_reserve_stdout, help=about)(function)
 
 
-def store_option(function: Function) -> Function:
+def store_option[Function: Callable[..., Any]](function: Function) -> Function:
     return click.option("--store", type=DIRECTORY, default="store", help="Where results are stored.")(function)
 
 
-def mutant_option(function: Function) -> Function:
+def mutant_option[Function: Callable[..., Any]](function: Function) -> Function:
     about = "Plant a bug in the built-in Paxos: one from `torture list mutants`, two as A+B, or your own as FILE.py:ID."
     return click.option("--mutant", metavar="ID", help=about)(function)
 
@@ -139,7 +138,7 @@ settings_option = click.option(
 )
 
 
-def option_group(*options: Callable[[Any], Any]) -> Callable[[Function], Function]:
+def option_group[Function: Callable[..., Any]](*options: Callable[[Any], Any]) -> Callable[[Function], Function]:
     """Combine option decorators into one, as if they were written above a command in this order."""
 
     def add_options(function: Function) -> Function:
@@ -150,7 +149,7 @@ def option_group(*options: Callable[[Any], Any]) -> Callable[[Function], Functio
     return add_options
 
 
-def backend_option(default_text: str) -> Callable[[Function], Function]:
+def backend_option[Function: Callable[..., Any]](default_text: str) -> Callable[[Function], Function]:
     return click.option(
         "--backend",
         type=Name("backend", backend_names),
@@ -158,7 +157,7 @@ def backend_option(default_text: str) -> Callable[[Function], Function]:
     )
 
 
-def deployment_option(function: Function) -> Function:
+def deployment_option[Function: Callable[..., Any]](function: Function) -> Function:
     return click.option(
         "--deployment",
         type=Choice(["collapsed", "classic"]),
@@ -166,7 +165,7 @@ def deployment_option(function: Function) -> Function:
     )(function)
 
 
-def reads_option(function: Function) -> Function:
+def reads_option[Function: Callable[..., Any]](function: Function) -> Function:
     return click.option(
         "--reads",
         type=Choice(["log", "index", "lease"]),
@@ -175,7 +174,9 @@ def reads_option(function: Function) -> Function:
     )(function)
 
 
-def jobs_option(default: int | None, default_text: str = "", note: str = "") -> Callable[[Function], Function]:
+def jobs_option[Function: Callable[..., Any]](
+    default: int | None, default_text: str = "", note: str = ""
+) -> Callable[[Function], Function]:
     return click.option(
         "--jobs",
         type=click.IntRange(1, JOBS_MAX),
@@ -191,7 +192,7 @@ def given_flags(*names: str) -> list[str]:
     return [parameter.opts[0] for parameter in context.command.params if parameter.name in given]
 
 
-def explain_option(what: str) -> Callable[[Function], Function]:
+def explain_option[Function: Callable[..., Any]](what: str) -> Callable[[Function], Function]:
     return click.option(
         "--explain/--no-explain", default=True, help=f"Whether to explain {what}, as `torture explain` does."
     )

@@ -25,6 +25,7 @@ import msgspec
 from harness.backends.probe.abilities import abilities, why_no_virtual_time, why_not_linux
 from harness.backends.virtual.stacks.tools import TOOLS, Tool
 from harness.ipc.syscalls import memfd_create
+from paxos_impl.ipc.forking import forking
 from paxos_impl.ipc.seq_queue import MAX_FRAME_BYTES, SeqQueue
 
 SYNCS = 20
@@ -88,7 +89,8 @@ def _psutil() -> str:
 def _parent_death_signal() -> str:
     """Check that PR_SET_PDEATHSIG kills a child when its parent exits."""
     reader, writer = os.pipe()
-    pid = os.fork()
+    with forking():
+        pid = os.fork()
     if pid == 0:
         if os.fork() == 0:  # the grandchild asks for the signal, says that it is ready, and waits to be killed
             ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
@@ -152,7 +154,8 @@ def _sync_ms(directory: Path) -> float:
 
 def _signals() -> str:
     """Check that SIGSTOP stops a child, and that the parent can observe it."""
-    pid = os.fork()
+    with forking():
+        pid = os.fork()
     if pid == 0:
         time.sleep(30)
         os._exit(0)

@@ -1,9 +1,7 @@
 """`torture profile`: the service that clients get while a fault lasts."""
 
-from __future__ import annotations
-
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -23,10 +21,8 @@ from harness.commands.options import (
 from harness.commands.output import print_warnings
 from harness.commands.progress import Terminal
 from harness.errors import UserError
-
-if TYPE_CHECKING:
-    from harness.profiling.session import Request
-    from harness.record.profile import Profile
+lazy from harness.profiling.session import Request
+lazy from harness.record.profile import Profile
 
 SHORTEST_HOLD_NS = 1_000_000_000
 RUN_OPTIONS = ("settings", "mutant", "workload", "mix", "clients", "rate")

@@ -1,14 +1,11 @@
 """The listener of the commands: it turns reports of progress into views for the display."""
 
-from __future__ import annotations
-
 import re
 import sys
 import time
 from collections import deque
 from contextlib import AbstractContextManager
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -20,12 +17,10 @@ from harness.failures.reproducing.plan_size import size_of, unit_of
 from harness.systems.loading.from_plan import named_system
 from harness.text.times import planned_span
 from reports.wording import count
-
-if TYPE_CHECKING:
-    from harness.campaigns.tally import CampaignState
-    from harness.findings.finding import Finding
-    from harness.runs.progress import Status
-    from nemesis.plan import Plan
+lazy from harness.campaigns.tally import CampaignState
+lazy from harness.findings.finding import Finding
+lazy from harness.runs.progress import Status
+lazy from nemesis.plan import Plan
 
 RATE_INTERVAL_NS = 1_000_000_000
 

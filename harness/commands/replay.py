@@ -1,10 +1,8 @@
 """`torture replay`: run a plan again."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -24,9 +22,7 @@ from harness.commands.progress import Terminal
 from harness.commands.run_output import print_next, print_tries
 from reports.text.failure import command_after_replay
 from reports.wording import shown
-
-if TYPE_CHECKING:
-    from harness.failures.reproducing.replay import ReplayResult
+lazy from harness.failures.reproducing.replay import ReplayResult
 
 other_system_option = click.option(
     "--system",

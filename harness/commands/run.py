@@ -1,10 +1,8 @@
 """`torture run`: one run, or a campaign, in real time."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from pkgutil import resolve_name
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -32,10 +30,8 @@ from harness.commands.options import (
 from harness.commands.output import emit
 from harness.commands.progress import Terminal
 from harness.errors import UserError
-
-if TYPE_CHECKING:
-    from harness.campaigns.tally import CampaignResult
-    from harness.runs.result import RunResult
+lazy from harness.campaigns.tally import CampaignResult
+lazy from harness.runs.result import RunResult
 
 
 class FaultKinds(click.ParamType[tuple[str, ...]]):
@@ -200,13 +196,13 @@ def perform(terminal: Terminal, **options: Any) -> RunResult | CampaignResult:
     from harness.api.running import run
     from harness.runs.result import RunResult
 
-    result: RunResult | CampaignResult
     try:
-        result = run(listener=terminal, **api_options(options))
+        result: RunResult | CampaignResult = run(listener=terminal, **api_options(options))
         if isinstance(result, RunResult):
             explain_traced_run(result, terminal)
     except Interrupted as interrupt:
-        result = interrupt.result
+        partial_result: RunResult | CampaignResult = interrupt.result
+        return partial_result
     return result
 
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -20,9 +20,7 @@ from reports.text.caveats import Caveats, ExcuseRow, caveats_of, situation_rows,
 from reports.text.explanation import MORE, NOTE, explanation_lines
 from reports.text.log_warnings import terminal_lines
 from reports.wording import printed, shown
-
-if TYPE_CHECKING:
-    from harness.failures.reproducing.replay import Try
+lazy from harness.failures.reproducing.replay import Try
 
 PIPED_NAME_COLUMNS = 24
 MAX_EXAMPLE = 320
@@ -101,7 +99,7 @@ def _print_details(results: Results, directory: Path, warnings: list[str]) -> No
         click.echo(wrapped("  warning: ", warning))
 
 
-def print_tries(tries: Sequence["Try"]) -> None:
+def print_tries(tries: Sequence[Try]) -> None:
     """Print the outcome of each try of a replay. A sentence that an earlier try had is not repeated."""
     sentences = set()
     for number, attempt in enumerate(tries, 1):

@@ -1,10 +1,8 @@
 """`torture shrink`: the smallest plan that still fails in the same way."""
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 import msgspec
@@ -32,9 +30,7 @@ from harness.failures.reproducing.plan_size import unit_of
 from harness.record.explanation import Explanation, read_explanation
 from harness.record.results import EXIT_INTERRUPTED
 from reports.wording import count, shown
-
-if TYPE_CHECKING:
-    from harness.failures.reproducing.shrinking.result import ShrinkResult
+lazy from harness.failures.reproducing.shrinking.result import ShrinkResult
 
 HANG = 4
 """The further lines of a wrapped sentence are indented by more than the list of faults."""

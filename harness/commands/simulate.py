@@ -1,11 +1,9 @@
 """`torture simulate`: a campaign in virtual time."""
 
-from __future__ import annotations
-
 import math
 import time
 from itertools import islice
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -16,9 +14,7 @@ from harness.commands.output import emit
 from harness.commands.progress import Terminal
 from harness.commands.run import campaign_options, json_summary, load_options, paxos_options, plan_options
 from harness.errors import UserError
-
-if TYPE_CHECKING:
-    from harness.campaigns.tally import CampaignResult
+lazy from harness.campaigns.tally import CampaignResult
 
 LOCKSTEP_SHARE = 0.6
 """No run in lockstep starts after this share of ``--for``."""

@@ -1,7 +1,6 @@
 """Finds the mistakes in a system file with a printed log, so that a run is refused before it starts."""
 
 import difflib
-import inspect
 import re
 from collections.abc import Iterator
 
@@ -16,6 +15,7 @@ from harness.consensus.system import (
     defines,
     load_hook,
 )
+from harness.introspection import signature
 from harness.plugins.registry import CLIENT_HOOKS, plugin_of
 from harness.systems.loading.declared import ALL_NODES
 from harness.systems.loading.hooks import (
@@ -212,7 +212,7 @@ def _load(system: System) -> Iterator[str]:
     hook = load_hook(system)
     if hook in _PARAMETERS:
         try:
-            inspect.signature(getattr(system, hook)).bind(*_PARAMETERS[hook])
+            signature(getattr(system, hook)).bind(*_PARAMETERS[hook])
         except TypeError:
             yield f"{hook} must be a method {hook}(self, {', '.join(_PARAMETERS[hook])})"
     has_size = bool(roles_of(system)) or "nodes" in own_members(type(system))

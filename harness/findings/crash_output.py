@@ -65,7 +65,7 @@ class CrashOutput:
         self._quoted = quoted - start
 
     @classmethod
-    def find(cls, logs: Logs, nodes: Sequence[str], quote: str, time_ns: int) -> "CrashOutput | None":
+    def find(cls, logs: Logs, nodes: Sequence[str], quote: str, time_ns: int) -> CrashOutput | None:
         """The output around the quoted line. Of several such lines, it takes the one nearest to that time."""
         files = [file for file in logs.files if file.node in nodes]
         found = [(file.lines, at) for file in files for at, line in enumerate(file.lines) if _is_quoted(line, quote)]

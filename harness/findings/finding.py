@@ -134,7 +134,7 @@ def moved_to(finding: Finding, campaign: Path) -> Finding:
 def kept_for(run: Path) -> Symptom | None:
     try:
         return msgspec.json.decode((run / SYMPTOM_FILE).read_bytes(), type=Symptom)
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return None
 
 
@@ -147,7 +147,7 @@ def other_plans_of(run: Path) -> list[Path]:
     run = run.resolve()
     try:
         campaign = msgspec.json.decode((run.parent / "campaign.json").read_bytes(), type=_Campaign)
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return []
     own = [one for one in campaign.findings if Path(one.directory).name == run.name]
     stored = [Path(plan) for finding in own for plan in finding.other_plans]

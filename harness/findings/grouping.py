@@ -12,7 +12,6 @@ causes point to different bugs. Known findings get no such benefit of the doubt.
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Generic, TypeVar
 
 from msgspec.structs import replace
 
@@ -34,11 +33,10 @@ MAX_WAITING = 200
 """Further failures of an open group are only counted."""
 RELIABLE_RATE = 0.4
 """A plan that fails this share of its variations has captured the cause."""
-Run = TypeVar("Run")
 
 
 @dataclass
-class Member(Generic[Run]):
+class Member[Run]:
     failure: Failure
     before: Cause
     """The faults that may have caused the failure."""
@@ -54,7 +52,7 @@ class Member(Generic[Run]):
 
 
 @dataclass(eq=False)
-class Group(Generic[Run]):
+class Group[Run]:
     finding: Finding
     signatures: list[Signature] = field(default_factory=list)
     first: Member[Run] | None = None
@@ -64,7 +62,7 @@ class Group(Generic[Run]):
     is_open: bool = False
 
 
-class Grouping(Generic[Run]):
+class Grouping[Run]:
     def __init__(self, known: Sequence[Known] = (), jobs: int = 1) -> None:
         self._jobs = jobs
         self._known = known

@@ -18,8 +18,6 @@ Python prints a cause before its effect, and the members of a group after it, be
         +------------------------------------
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field

@@ -113,7 +113,7 @@ class Signature(msgspec.Struct, frozen=True):
         """Whether the fault waits for no site that would set a failure apart from this finding."""
         return bool(_unusual(_effects(self.cause))) or _crash_sites(cause_of([fault])) <= _crash_sites(self.cause)
 
-    def differs_from(self, other: "Signature", *, are_reliable: bool) -> bool:
+    def differs_from(self, other: Signature, *, are_reliable: bool) -> bool:
         """Whether the causes of two shrunk plans point to two bugs, although their symptom is the same.
 
         ``are_reliable``: both plans fail often. A plan that rarely fails owes more to luck than to its exact faults.

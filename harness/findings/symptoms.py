@@ -300,7 +300,7 @@ def _invariant(violation: Violation) -> str:
     key = re.escape(str(violation.details.get("key", "")))
     # With the key 7, "applied 7 put x ok" has the value ["put", "x", "ok"].
     values = [re.split(rf"(?<![\w:.]){key}\b", line, maxsplit=1)[-1].split() for line in lines]
-    matches = map(operator.eq, *values)
+    matches = map(operator.eq, *values, strict=False)
     common_prefix_words = sum(itertools.takewhile(bool, matches))
     return _SIMILAR_VALUES + name if common_prefix_words >= SHARED_WORDS * min(map(len, values)) else name
 

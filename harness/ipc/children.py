@@ -8,14 +8,12 @@ import sys
 import traceback
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Generic, TypeVar
 
 EXIT_CRASHED = 70
 _PR_SET_PDEATHSIG = 1
-Label = TypeVar("Label")
 
 
-class Children(Generic[Label]):
+class Children[Label]:
     """The children of a single-threaded supervisor, each with a label.
 
     ``wake`` becomes readable when one may have exited.

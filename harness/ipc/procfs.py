@@ -39,7 +39,7 @@ class Stat(NamedTuple):
     core: int
 
     @classmethod
-    def parse(cls, content: bytes) -> "Stat":
+    def parse(cls, content: bytes) -> Stat:
         _, _, after_name = content.rpartition(b")")  # "PID (NAME) STATE …", where the name may contain anything
         fields = after_name.split()
         return cls(

@@ -1,7 +1,5 @@
 """Runs the parts of `make torture` one after the other, and prints their result."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import random
@@ -11,7 +9,6 @@ import sys
 import traceback
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -35,9 +32,7 @@ from harness.runs.result import RunResult
 from harness.systems.loading import find
 from harness.text.program import program
 from harness.workers.interrupt import INTERRUPTS, deferred_interrupts
-
-if TYPE_CHECKING:
-    from harness.campaigns.tally import CampaignResult
+lazy from harness.campaigns.tally import CampaignResult
 
 SEEDS = 1_000_000
 

@@ -12,10 +12,6 @@ Otherwise it gets one of these warnings:
 * `no requests`: No client sent a request during the fault.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 import msgspec
 
 from harness.record.availability import without_weak_reads
@@ -24,10 +20,8 @@ from harness.record.unstarted import count_unstarted
 from harness.text.lists import joined
 from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.strategies.torture import LEADER_FAULTS_NEED_NS
-
-if TYPE_CHECKING:
-    from harness.record.results import FaultResult
-    from reports.model import RunModel
+lazy from harness.record.results import FaultResult
+lazy from reports.model import RunModel
 
 LEADER_FAULTS = ("kill", "pause", "stutter")
 AFTERMATH_NS = 500 * MILLISECOND

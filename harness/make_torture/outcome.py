@@ -1,12 +1,10 @@
 """Summarises one part for the screen, from its run, its campaign or its error."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from harness.findings.finding import kept_for
 from harness.make_torture.leader_costs import Cost, Miss
@@ -18,12 +16,10 @@ from harness.record.situations import SituationLine
 from harness.record.store import LATEST
 from reports.text.log_warnings import logged_errors
 from reports.wording import count
-
-if TYPE_CHECKING:
-    from harness.campaigns.tally import CampaignResult
-    from harness.record.explanation import Explanation
-    from harness.record.results import Results
-    from harness.runs.result import RunResult
+lazy from harness.campaigns.tally import CampaignResult
+lazy from harness.record.explanation import Explanation
+lazy from harness.record.results import Results
+lazy from harness.runs.result import RunResult
 
 PASSED = EXIT_CODES[Verdict.PASS]
 FAILED = EXIT_CODES[Verdict.FAIL]

@@ -118,7 +118,7 @@ def _read_record(store: Path) -> _Record | None:
     try:
         content = (store / RECORD).read_bytes()
         return msgspec.json.decode(content, type=_Record, dec_hook=lambda _type, link: (store / link).resolve())
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return None
 
 

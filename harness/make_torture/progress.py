@@ -1,11 +1,10 @@
 """The progress of `make torture`: the list of its parts, above the usual view of the one that is running."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+
+lazy from rich.console import RenderableType
 
 from harness.commands.control_characters import one_line
 from harness.commands.display import View, can_redraw
@@ -13,9 +12,6 @@ from harness.commands.progress import Terminal
 from harness.make_torture.outcome import FAILED, Outcome
 from harness.make_torture.parts import Part
 from harness.make_torture.screen import STATUSES, TITLE_COLUMNS, brief
-
-if TYPE_CHECKING:
-    from rich.console import RenderableType
 
 
 @dataclass(frozen=True)

@@ -6,11 +6,9 @@ Rules
 * harness/worker, crash/exit: a planted bug does not end the simulator's process, or in lockstep that of a node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -26,9 +24,7 @@ from harness.record.results import Verdict, Violation, worst
 from harness.record.store import environment, write_environment, write_plan
 from harness.workers.time_limit import Hang, time_limit
 from nemesis.plan import MILLISECOND, Plan
-
-if TYPE_CHECKING:
-    from harness.paxos.backends.simulated.simulation import SimulatedRun
+lazy from harness.paxos.backends.simulated.simulation import SimulatedRun
 
 REAL_ELECTION_NS = 200 * MILLISECOND
 """The lowest election timeout for processes in real time."""

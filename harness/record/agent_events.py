@@ -7,7 +7,7 @@ each pass. The others, such as elections and restarts, are kept, so that looking
 import heapq
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator
-from typing import Literal, TypeVar
+from typing import Literal
 
 from harness.record.rows import AgentEvent, RecordedRun, RowFile
 
@@ -15,7 +15,6 @@ ROUTINE_KINDS = frozenset(
     {"propose", "accepted", "chosen", "applied", "checksum", "read", "leased"}
     | {"message", "sync_begun", "sync_ended", "told_vote", "told_snapshot"}
 )
-Owner = TypeVar("Owner")
 Condition = Callable[[AgentEvent], object]
 _Numbered = tuple[int, int, int, AgentEvent | None]
 """(time, number of the file, position in it, event). Such tuples sort by time, and otherwise keep their order."""
@@ -72,7 +71,7 @@ def agent_events(run: RecordedRun, folder: Literal["decided", "trace"]) -> dict[
     return events
 
 
-def in_time_order(
+def in_time_order[Owner](
     files: Iterable[tuple[Owner, AgentEvents]], kinds: Collection[str] | None = None, where: Condition | None = None
 ) -> Iterator[tuple[Owner, AgentEvent]]:
     """The events of all files that have one of the ``kinds`` and meet the condition, each with its file's owner.

@@ -96,7 +96,7 @@ def read_explanation(directory: Path) -> Explanation | None:
     """None if the run has not been explained, or the file cannot be read."""
     try:
         explanation = msgspec.json.decode((directory / FILE).read_bytes(), type=Explanation)
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return None
     return explanation if explanation.version <= FORMAT_VERSION else None
 

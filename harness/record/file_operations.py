@@ -28,5 +28,5 @@ def read_file_operations(directory: Path) -> list[FileOperation]:
     """Empty if the run has recorded none."""
     try:
         return msgspec.msgpack.decode((directory / FILE).read_bytes(), type=list[FileOperation])
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return []

@@ -16,7 +16,7 @@ from itertools import accumulate, chain, islice, starmap
 from math import inf
 from operator import attrgetter
 from pathlib import Path
-from typing import NamedTuple, TypeVar, overload
+from typing import NamedTuple, overload
 
 import msgspec
 
@@ -58,7 +58,6 @@ class LogLine(msgspec.Struct, frozen=True, gc=False):
 
 
 _Hit = tuple[LogLine, re.Match[str]]
-_Item = TypeVar("_Item")
 
 
 class Printed(NamedTuple):
@@ -84,11 +83,11 @@ class _Found:
         return steps_in(self._pattern, self.hits) if self.hits else []
 
 
-class _EachRow(Sequence[_Item]):
+class _EachRow[Item](Sequence[Item]):
     """Something for each line of a log, which is made when it is needed."""
 
     def __init__(
-        self, parts: Sequence[LogPart], make: Callable[[str, str, int], _Item], count: int | None = None
+        self, parts: Sequence[LogPart], make: Callable[[str, str, int], Item], count: int | None = None
     ) -> None:
         self._parts = parts
         self._make = make
@@ -98,15 +97,15 @@ class _EachRow(Sequence[_Item]):
     def __len__(self) -> int:
         return self._count
 
-    def __iter__(self) -> Iterator[_Item]:
+    def __iter__(self) -> Iterator[Item]:
         rows = chain.from_iterable(part.rows() for part in self._parts)
         return starmap(self._make, islice(rows, self._count))
 
     @overload
-    def __getitem__(self, index: int) -> _Item: ...
+    def __getitem__(self, index: int) -> Item: ...
     @overload
-    def __getitem__(self, index: slice) -> list[_Item]: ...
-    def __getitem__(self, index: int | slice) -> _Item | list[_Item]:
+    def __getitem__(self, index: slice) -> list[Item]: ...
+    def __getitem__(self, index: int | slice) -> Item | list[Item]:
         positions = range(len(self))
         if isinstance(index, slice):
             return [self[position] for position in positions[index]]
@@ -140,7 +139,7 @@ class LogFile:
         self._line = partial(_line, self.node, self.process, incarnation, offset_ns)
         self._found: dict[LogPart, dict[re.Pattern[str], _Found]] = {part: {} for part in parts}
 
-    def continuing(self, earlier: "LogFile") -> "LogFile":
+    def continuing(self, earlier: LogFile) -> LogFile:
         """The file, with all that ``earlier`` has found in the parts that they share."""
         if self._offset_ns != earlier._offset_ns:
             return self

@@ -48,12 +48,12 @@ class ParsedRows:
         self._rows: OrderedDict[_Place, list[Row]] = OrderedDict()
         self._bytes = 0
 
-    def get(self, place: "_Place") -> list[Row] | None:
+    def get(self, place: _Place) -> list[Row] | None:
         if place in self._rows:
             self._rows.move_to_end(place)
         return self._rows.get(place)
 
-    def add(self, place: "_Place", rows: list[Row]) -> None:
+    def add(self, place: _Place, rows: list[Row]) -> None:
         self._rows[place] = rows
         self._bytes += place.size
         while self._bytes > PARSED_BYTES and len(self._rows) > 1:
@@ -69,7 +69,7 @@ class _OpenLog:
         weakref.finalize(self, os.close, self.fd)
 
     @classmethod
-    def of(cls, file: BufferedReader, parts: Sequence["LogPart"]) -> "_OpenLog":
+    def of(cls, file: BufferedReader, parts: Sequence[LogPart]) -> _OpenLog:
         """The parts of a growing log share one descriptor."""
         last = parts[-1].place.log if parts else None
         return last if last and os.path.sameopenfile(last.fd, file.fileno()) else cls(file)
@@ -136,7 +136,7 @@ def _outline_of(text: str) -> Outline:
 class LogPart:
     """Consecutive lines of a log. Its rows leave out ``LOAD_BEGINS``."""
 
-    def __init__(self, place: _Place, data: bytes, before: "_Before", authors: Authors, parsed: ParsedRows) -> None:
+    def __init__(self, place: _Place, data: bytes, before: _Before, authors: Authors, parsed: ParsedRows) -> None:
         self.place = place
         self._first_stamp = before.stamps
         self._authors = authors
@@ -184,7 +184,7 @@ class _Before(NamedTuple):
     markers: int = 0
     latest_s: float = -inf
 
-    def with_part(self, part: LogPart) -> "_Before":
+    def with_part(self, part: LogPart) -> _Before:
         outline = part.outline
         latest_s = max(self.latest_s, outline.latest_s)
         return _Before(

@@ -3,8 +3,6 @@
 A message that is also logged without faults is routine, and no warning, unless it shows a programming error.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import Literal, get_args

@@ -40,7 +40,7 @@ def own_commit() -> str:
     try:
         source = metadata.distribution("paxos-torture").read_text("direct_url.json")
         return str(msgspec.json.decode(source or "{}").get("vcs_info", {}).get("commit_id", ""))[:12]
-    except (metadata.PackageNotFoundError, msgspec.DecodeError):
+    except metadata.PackageNotFoundError, msgspec.DecodeError:
         return ""
 
 

@@ -57,7 +57,7 @@ class _Filters(NamedTuple):
         return True
 
 
-def first_match(
+def first_match[AnyStr: (bytes, str)](
     pattern: re.Pattern[AnyStr], line: AnyStr, start: int = 0, end: int | None = None
 ) -> re.Match[AnyStr] | None:
     """The same as ``pattern.search``."""
@@ -68,7 +68,7 @@ def first_match(
     return next(all_matches(pattern, line, start, end), None)
 
 
-def all_matches(
+def all_matches[AnyStr: (bytes, str)](
     pattern: re.Pattern[AnyStr], line: AnyStr, start: int = 0, end: int | None = None
 ) -> Iterator[re.Match[AnyStr]]:
     """The same as ``pattern.finditer``."""
@@ -80,7 +80,7 @@ def all_matches(
     return _filtered_matches(pattern, filters, line, start, end)
 
 
-def _filtered_matches(
+def _filtered_matches[AnyStr: (bytes, str)](
     pattern: re.Pattern[AnyStr], filters: _Filters, line: AnyStr, start: int, end: int
 ) -> Iterator[re.Match[AnyStr]]:
     if not filters.has_keywords(line, start, end):

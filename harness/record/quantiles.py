@@ -2,9 +2,6 @@
 
 import math
 from collections.abc import Iterable
-from typing import TypeVar
-
-Number = TypeVar("Number", bound=float)
 
 REPORTED = {"p50": 0.5, "p90": 0.9, "p99": 0.99, "p99.9": 0.999, "max": 1.0}
 
@@ -16,7 +13,7 @@ def rank(count: int, at: float) -> int:
     return max(1, math.ceil(round(at * count, 6)))  # in floating point, 0.07 × 100 is above 7
 
 
-def quantile(values: Iterable[Number], at: float) -> Number:
+def quantile[Number: float](values: Iterable[Number], at: float) -> Number:
     """The quantile as all reports define it, by the nearest rank. ``quantile(latencies, 0.99)`` is the p99.
 
     It is always one of the values, whereas pandas and NumPy interpolate by default. NaNs are skipped.

@@ -34,7 +34,7 @@ class _Environment(msgspec.Struct):
 def is_recorded_run(directory: Path) -> bool:
     try:
         msgspec.json.decode((directory / "env.json").read_bytes(), type=_Environment)
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return False
     return (directory / "plan.json").is_file()
 

@@ -30,7 +30,7 @@ from itertools import chain
 from operator import attrgetter
 from pathlib import Path
 from string import ascii_lowercase
-from typing import Any, Generic, Literal, TypeVar
+from typing import Any, Literal
 
 import msgspec
 
@@ -244,7 +244,6 @@ def last_tries(events: Iterable[FaultEvent]) -> list[FaultEvent]:
     return [event for position, event in enumerate(events) if position >= restarted_at.get(event.fault, 0)]
 
 
-Row = TypeVar("Row", bound=msgspec.Struct)
 _HEAD = struct.Struct("<II")
 _encode = msgspec.msgpack.Encoder().encode
 WRITE_OUT_BYTES = 1 << 20
@@ -296,7 +295,7 @@ class TornTail(msgspec.Struct, frozen=True):
     """
 
 
-class RowFile(Generic[Row]):
+class RowFile[Row: msgspec.Struct]:
     """The rows that a file has now. Each pass decodes them again, block by block."""
 
     def __init__(self, path: Path, row: type[Row]) -> None:
@@ -337,7 +336,7 @@ class RowFile(Generic[Row]):
             self.torn = TornTail(str(self.path), self._size - rest, rest, is_damaged)
 
 
-def read_rows(path: Path, row: type[Row]) -> tuple[list[Row], TornTail | None]:
+def read_rows[Row: msgspec.Struct](path: Path, row: type[Row]) -> tuple[list[Row], TornTail | None]:
     """All rows of a file, and its torn tail if it has one."""
     file = RowFile(path, row)
     return list(file), file.torn
@@ -391,7 +390,7 @@ class RecordedRun:
         self.directory = directory
         self.torn: list[TornTail] = []
 
-    def _read(self, folder: str, row: type[Row]) -> Iterator[Row]:
+    def _read[Row: msgspec.Struct](self, folder: str, row: type[Row]) -> Iterator[Row]:
         for path in self.files(folder):
             file = RowFile(path, row)
             yield from file
@@ -410,10 +409,7 @@ class RecordedRun:
         return last_tries(_by_time(self._read("faults", FaultEvent)))
 
 
-Timed = TypeVar("Timed", Operation, FaultEvent)
-
-
-def _by_time(rows: Iterable[Timed]) -> list[Timed]:
+def _by_time[Timed: (Operation, FaultEvent)](rows: Iterable[Timed]) -> list[Timed]:
     return sorted(rows, key=attrgetter("time_ns"))
 
 

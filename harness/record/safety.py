@@ -1,7 +1,7 @@
 """Tells violations of safety from crashes and stalls. They come first in every list, and no limit on a list drops one."""
 
 from collections.abc import Iterable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 _CRASHES = ("crash/", "protocol/node-ended")
 _STALLS = (
@@ -29,9 +29,6 @@ class HasRule(Protocol):
     def rule(self) -> str: ...
 
 
-Found = TypeVar("Found", bound=HasRule)
-
-
 def is_safety_rule(rule: str) -> bool:
     """Every rule is one unless it is listed above, and so are those of a user's own checker."""
     if rule in _BROKEN_STEPS:
@@ -43,6 +40,6 @@ def is_stall_rule(rule: str) -> bool:
     return rule.startswith(_STALLS) and rule not in _BROKEN_STEPS
 
 
-def safety_first(found: Iterable[Found]) -> list[Found]:
+def safety_first[Found: HasRule](found: Iterable[Found]) -> list[Found]:
     """Otherwise the order stays as it is."""
     return sorted(found, key=lambda one: not is_safety_rule(one.rule))

@@ -57,7 +57,7 @@ class Scope(msgspec.Struct, frozen=True, omit_defaults=True):
         """In virtual time, only a plan that the search has not generated lacks a pace."""
         return self.transports is not None and not self.pace
 
-    def merged(self, other: "Scope") -> "Scope":
+    def merged(self, other: Scope) -> Scope:
         observed = [scope.transports for scope in (self, other) if scope.transports is not None]
         return replace(
             self,

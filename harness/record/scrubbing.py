@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from harness.record import assertions
 from harness.record.file_operations import FILE, read_file_operations, write_file_operations
 from harness.record.observations import DISK_AT_START
-from harness.record.rows import FaultEvent, Operation, Row, RowWriter, read_rows
+from harness.record.rows import FaultEvent, Operation, RowWriter, read_rows
 from harness.record.search_files import SITES
 from harness.record.unmasked_logs import has_unmasked_logs
 from harness.redaction.masking import Mask
@@ -131,7 +131,7 @@ def _scrub_json_lines(file: Path, mask: Mask) -> None:
     file.write_bytes(b"".join(lines))
 
 
-def _scrub_rows(file: Path, row_type: type[Row], mask: Mask, masked: Callable[[Row], Row]) -> None:
+def _scrub_rows[Row: msgspec.Struct](file: Path, row_type: type[Row], mask: Mask, masked: Callable[[Row], Row]) -> None:
     data = file.read_bytes()
     if not mask.may_occur_in(data):
         return

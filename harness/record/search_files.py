@@ -4,7 +4,7 @@ Sites are the points in a program at which a fault can be injected.
 """
 
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -19,7 +19,6 @@ SITES = "sites.json"
 SEARCH = "search.json"
 EPISODES = "episodes.jsonl"
 MAX_STEPS = 128
-T = TypeVar("T")
 
 
 class Step(msgspec.Struct, frozen=True):
@@ -71,10 +70,10 @@ def write_json(path: Path, content: object) -> None:
     write_atomically(path, msgspec.json.encode(content))
 
 
-def _read(path: Path, kind: type[T]) -> T | None:
+def _read[T](path: Path, kind: type[T]) -> T | None:
     try:
         return msgspec.json.decode(read_document(path.parent, path.name), type=kind)
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return None
 
 

@@ -3,7 +3,6 @@
 ``secret_files.py`` has the rule for files. See docs/reference/trust.md.
 """
 
-import operator
 import os
 import re
 import shlex
@@ -27,6 +26,7 @@ from harness.redaction.credentials import (
 from harness.redaction.provider_tokens import provider_tokens_in
 from harness.redaction.secret_spellings import FRAGMENT_BYTES, Spelling, spellings_of
 from harness.redaction.url_secrets import has_url_secrets
+from harness.text.prefixes import shared_length
 
 PLACEHOLDER = re.compile(r"\$\{secret:([^{}]+)\}")
 SHELL_VARIABLE = re.compile(r"\w*PATH|HOME|USER|HOSTNAME|(OLD)?PWD|LANG|LC_\w+|TERM|TZ|PYTEST_\w+|GIT_CONFIG_KEY_\d+|_")
@@ -257,8 +257,8 @@ class Mask:
             if position + FRAGMENT_BYTES <= covered:
                 continue
             spelling, offset = self._windows[window]
-            before = _common_bytes(spelling.data[:offset][::-1], data[max(0, position - offset) : position][::-1])
-            after = _common_bytes(spelling.data[offset:], data[position : position + len(spelling.data)])
+            before = shared_length(spelling.data[:offset][::-1], data[max(0, position - offset) : position][::-1])
+            after = shared_length(spelling.data[offset:], data[position : position + len(spelling.data)])
             start, end = position - before, position + after
             if _gives_away(spelling, offset - before, data, start, end):
                 covered = end
@@ -291,11 +291,6 @@ def _windows_in(data: bytes) -> Iterator[tuple[int, memoryview]]:
     for first in range(min(FRAGMENT_BYTES, len(data) - FRAGMENT_BYTES + 1)):
         end = len(data) - (len(data) - first) % FRAGMENT_BYTES
         yield first, view[first:end].cast("Q")
-
-
-def _common_bytes(one: bytes, other: bytes) -> int:
-    """The length of their common prefix."""
-    return next(compress(count(), map(operator.ne, one, other)), min(len(one), len(other)))
 
 
 def _gives_away(spelling: Spelling, offset: int, data: bytes, start: int, end: int) -> bool:

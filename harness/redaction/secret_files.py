@@ -145,7 +145,7 @@ def _version(path: Path) -> tuple[int, ...]:
     """The key under which to cache what a file or directory holds. Every run searches its project."""
     try:
         status = path.stat()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ()
     now_ns = time.time_ns()
     if abs(now_ns - status.st_ctime_ns) < _TIMESTAMP_STEP_NS:  # it could change again under the same timestamp

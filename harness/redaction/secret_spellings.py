@@ -79,7 +79,7 @@ def _decoded(text: str) -> bytes:
     digits = digits.rstrip("=")
     if len(digits) % 4 == 1:  # it was cut, and its last digit makes no byte
         digits = digits[:-1]
-    return base64.urlsafe_b64decode(digits + "==")
+    return base64.urlsafe_b64decode(digits.replace("+", "-").replace("/", "_"))
 
 
 def _encoded(data: bytes) -> Iterator[Spelling]:

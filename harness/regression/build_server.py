@@ -45,5 +45,5 @@ def commit_before_push(head: str) -> str:
 def _push_on_github() -> _Push:
     try:
         return msgspec.json.decode(Path(os.environ["GITHUB_EVENT_PATH"]).read_bytes(), type=_Push)
-    except (KeyError, OSError, msgspec.DecodeError):
+    except KeyError, OSError, msgspec.DecodeError:
         return _Push()

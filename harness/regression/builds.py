@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, suppress
 from functools import partial
 from pathlib import Path
-from typing import IO, Any, NamedTuple, TypeVar
+from typing import IO, Any, NamedTuple
 
 from harness.errors import UserError
 from harness.own_files import file_of
@@ -31,8 +31,6 @@ from nemesis.plan import SystemUsed
 BUILD_LIMIT_S = 2 * 3600
 SEARCH_PATHS = ("PATH", "PYTHONPATH", "LD_LIBRARY_PATH", "CLASSPATH", "NODE_PATH")
 _END_OF_FOLDER = r"""(?=$|[/\s"'`;:,&|<>)}])"""
-Item = TypeVar("Item")
-Result = TypeVar("Result")
 
 
 class BuildFailed(Exception):
@@ -54,7 +52,7 @@ class Place(NamedTuple):
     """What stands in for the working directory."""
 
     @classmethod
-    def here(cls) -> "Place":
+    def here(cls) -> Place:
         return cls(Path.cwd(), Path.cwd(), Path.cwd())
 
     def relocated(self, text: str) -> str:
@@ -198,7 +196,9 @@ class BuildWorkers(Pool[int]):
         self.jobs = jobs
         self._keys = itertools.count()
 
-    def begin(self, function: Callable[[Item], Result], items: Sequence[Item]) -> Callable[[], list[Result]]:
+    def begin[Item, Result](
+        self, function: Callable[[Item], Result], items: Sequence[Item]
+    ) -> Callable[[], list[Result]]:
         """Like ``map``, but the calls run in the background until the returned function is called."""
         keys = [next(self._keys) for _ in items]  # after an error, the calls of an earlier batch may still be pending
         for key, item in zip(keys, items, strict=True):
@@ -212,7 +212,7 @@ class BuildWorkers(Pool[int]):
 
         return finish
 
-    def map(self, function: Callable[[Item], Result], items: Sequence[Item]) -> list[Result]:
+    def map[Item, Result](self, function: Callable[[Item], Result], items: Sequence[Item]) -> list[Result]:
         """The results in order. Raises the first error, once all calls have ended."""
         return self.begin(function, items)()
 

@@ -45,7 +45,7 @@ def same_code(old: str, new: str) -> bool:
     """Whether two versions of a module differ only in comments, docstrings and layout."""
     try:
         return _tree_without_docstrings(old) == _tree_without_docstrings(new)
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return False
 
 
@@ -93,7 +93,7 @@ def is_confined_to_functions(old: str, new: str) -> bool:
         after = [one for one in _statements(new) if not one.in_function]
         nested_before = _bodies(_statements(old))
         nested_after = _bodies(_statements(new))
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return False
     kept = [one.key for one in after if one.key in before or not _is_inert(one, before_text=old)]
     probed = {line.function for line in affected_lines({"": old}, {"": new})}
@@ -241,7 +241,7 @@ def _statements_if_valid(text: str) -> list[_Statement]:
     """Invalid code has no statements. Importing it will report the error."""
     try:
         return _statements(text)
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return []
 
 

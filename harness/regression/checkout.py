@@ -48,7 +48,7 @@ class _Clone:
     environment: dict[str, str]
 
     @classmethod
-    def of(cls, source: Repository, tree: Path) -> "_Clone":
+    def of(cls, source: Repository, tree: Path) -> _Clone:
         """Open the clone in ``tree``, or create it."""
         environment = isolated_environment(source.settings(_SETTINGS_FOR_CONTENT))
         # If a build damages the clone, git must not go on to a repository around it.
@@ -103,7 +103,7 @@ class _Clone:
         except UserError as error:
             raise UserError(f"{self.source.top} lacks the commit {commit[:8]}; fetch it there ({error})") from error
 
-    def _submodules(self) -> dict[str, "_Submodule"]:
+    def _submodules(self) -> dict[str, _Submodule]:
         """The submodules in the index, by path."""
         commits = submodule_commits(self._git("ls-files", "--stage", "-z"))
         names = self._submodule_names() if commits else {}
@@ -122,7 +122,7 @@ class _Clone:
                 names[path] = key.removeprefix("submodule.").removesuffix(".path")
         return names
 
-    def _remove_outdated_submodules(self, earlier: dict[str, "_Submodule"], current: dict[str, "_Submodule"]) -> bool:
+    def _remove_outdated_submodules(self, earlier: dict[str, _Submodule], current: dict[str, _Submodule]) -> bool:
         """Remove those that are gone or cannot be updated, so that no build uses them. Returns whether there were any."""
         removed = False
         for path, old in earlier.items():

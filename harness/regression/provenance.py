@@ -211,7 +211,7 @@ def checking(provenance: Provenance | None, plan: Plan) -> Iterator[None]:
     token = SOUGHT.set(paths)
     try:
         yield
-    except (UserError, HarnessFault):
+    except UserError, HarnessFault:
         provenance.refuse_other_code(paths)  # that may be the cause
         raise
     finally:

@@ -101,7 +101,7 @@ class Repository:
         file = self.common_directory / "shallow"
         return set(file.read_text(encoding="ascii").split()) if file.exists() else set()
 
-    def submodule(self, path: str, name: str) -> "Repository | None":
+    def submodule(self, path: str, name: str) -> Repository | None:
         """The repository that holds a submodule's commits. None if the user has never fetched it."""
         checked_out = Repository(self.top / path)
         has_checkout = (checked_out.top / ".git").exists()
@@ -163,7 +163,7 @@ class Repository:
             changed += [f"{path}/{name}" for name in submodule.changed_files(submodule.commit("HEAD"))]
         return changed
 
-    def _checked_out_submodules(self) -> dict[str, "Repository"]:
+    def _checked_out_submodules(self) -> dict[str, Repository]:
         paths = submodule_commits(self.git("ls-files", "--stage", "-z"))
         return {path: Repository(self.top / path) for path in paths if (self.top / path / ".git").exists()}
 
@@ -201,7 +201,7 @@ class Repository:
             if commit is None:
                 return (self.top / path).read_text(encoding="utf-8", errors="surrogateescape")
             return self.git("cat-file", "blob", f"{commit.hash}:{path}")
-        except (OSError, UserError):
+        except OSError, UserError:
             return ""
 
     def messages(self, head: Commit, without: Sequence[str]) -> str:

@@ -124,7 +124,7 @@ def move_run(source: Path, directory: Path) -> None:
     shutil.move(source, directory)
     try:
         results = read_results(directory)
-    except (OSError, UserError):
+    except OSError, UserError:
         check_run(directory)
         return
     *command, old_plan = shlex.split(results.reproduce)

@@ -100,7 +100,7 @@ def _used_by_script(script: str) -> tuple[str, ...]:
 def _version(path: str) -> int:
     try:
         return os.stat(as_restored(path)).st_ctime_ns  # noqa: PTH116
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return 0
 
 
@@ -111,7 +111,7 @@ def _parse(script: str, version: int) -> tuple[tuple[str, ...], tuple[str, ...]]
     try:
         text = Path(script).read_text("utf-8-sig", errors="replace")
         modules = imported_files(text, folder)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return (), ()
     strings = {string for source in (text, *modules.values()) for string in string_literals(source)}
     named = (f"{folder}/{string}" for string in strings if not string.startswith("/"))

@@ -292,7 +292,7 @@ def stale_copy_note(plan: Plan) -> str:
     try:
         if file.read_text("utf-8-sig") == used.text:
             return ""
-    except (OSError, UnicodeDecodeError):
+    except OSError, UnicodeDecodeError:
         return ""
     if defines_machine(used):
         return f"{file} has changed since this plan was stored; the nodes and the check use its current state machine"

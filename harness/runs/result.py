@@ -1,10 +1,10 @@
 """A checked run, as the public API returns it."""
 
-from __future__ import annotations
-
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy import pandas as pd
 
 from harness.errors import UserError
 from harness.record.explanation import Explanation, find_explanation
@@ -13,9 +13,6 @@ from harness.record.rows import RecordedRun
 from harness.stored.plans import load_plan
 from harness.trust import reading
 from nemesis.plan import Plan
-
-if TYPE_CHECKING:
-    import pandas as pd
 
 
 class RunResult:

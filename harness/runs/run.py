@@ -10,8 +10,6 @@ Rules
   and interference from outside, which both end it at once.
 """
 
-from __future__ import annotations
-
 import shutil
 import traceback
 from collections.abc import Callable

@@ -167,7 +167,7 @@ def deadline_after(interrupted_s: float | None) -> Iterator[None]:
     def expire(number: int, frame: FrameType | None) -> None:
         raise Aborted
 
-    def retry(unraisable: "sys.UnraisableHookArgs") -> None:
+    def retry(unraisable: sys.UnraisableHookArgs) -> None:
         """Python would print and drop an exception that hits a finalizer or a weak reference's callback."""
         if unraisable.exc_type is Aborted:
             signal.setitimer(signal.ITIMER_REAL, RETRY_S)

@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable
 from concurrent.futures import BrokenExecutor, Executor, Future, InvalidStateError
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import Any
 
 from harness.errors import UserError, WorkersUnusable
 from harness.workers.deadline import seconds_left
@@ -26,7 +26,6 @@ POLL_S = 2.0
 """The interval at which workers are polled."""
 NO_WORKERS_S = 20.0
 """The campaign ends if the cluster has had no workers for this long."""
-Result = TypeVar("Result")
 
 
 class DaskExecutor(Executor):
@@ -77,7 +76,7 @@ class DaskExecutor(Executor):
                 "of paxos-torture for the scheduler as for the workers, and restart it"
             ) from error
 
-    def submit(self, fn: Callable[..., Result], /, *args: Any, **kwargs: Any) -> Future[Result]:
+    def submit[Result](self, fn: Callable[..., Result], /, *args: Any, **kwargs: Any) -> Future[Result]:
         """The future fails with WorkerDied if the call's workers keep dying, with BrokenExecutor if the scheduler loses
         it, and with WorkersUnusable if no worker is left."""
         try:
@@ -94,7 +93,7 @@ class DaskExecutor(Executor):
             self._fail_without_workers(local)
         return local
 
-    def _copy_outcome(self, remote: Future[Result], local: Future[Result]) -> None:
+    def _copy_outcome[Result](self, remote: Future[Result], local: Future[Result]) -> None:
         from distributed import KilledWorker
 
         self._calls.discard(local)

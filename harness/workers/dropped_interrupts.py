@@ -14,7 +14,7 @@ def raising_dropped_interrupts() -> Iterator[None]:
     """No KeyboardInterrupt is dropped in this block. Only the main thread should use it."""
     usual_hook = sys.unraisablehook
 
-    def on_dropped(unraisable: "sys.UnraisableHookArgs") -> None:
+    def on_dropped(unraisable: sys.UnraisableHookArgs) -> None:
         if unraisable.exc_type is KeyboardInterrupt:
             sys.setprofile(_raise_at_call)  # a flag that every call checks, in our code and in the user's
         else:

@@ -15,6 +15,7 @@ from typing import Any
 
 from harness.workers.interrupt import deferred_interrupts
 from harness.workers.worker import Worker, WorkerDied, encoded_call, flush_output, serve
+from paxos_impl.ipc.forking import forking
 
 
 class LocalExecutor(Executor):
@@ -90,7 +91,8 @@ class LocalExecutor(Executor):
         flush_output()
         with far:
             try:
-                pid = os.fork()
+                with forking():
+                    pid = os.fork()
             except OSError:
                 near.close()
                 raise

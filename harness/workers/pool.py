@@ -18,7 +18,7 @@ from concurrent.futures import BrokenExecutor, Executor, Future
 from contextlib import suppress
 from functools import partial
 from itertools import islice
-from typing import Any, Generic, Self, TypeVar
+from typing import Any, Self
 
 from harness.errors import HarnessFault
 from harness.workers.deadline import OutOfTime, seconds_left
@@ -44,9 +44,6 @@ A run needs a few hundred MB; the limit keeps a leak from exhausting the machine
 """
 LAST_CALLS_S = 30.0
 """After an error, the calls in progress get this long to finish."""
-
-Key = TypeVar("Key")
-Result = TypeVar("Result")
 
 
 def local_executor(jobs: int, worker_bytes: int | None = WORKER_BYTES) -> LocalExecutor:
@@ -80,7 +77,7 @@ def call_with_picklable_errors(function: Callable[..., Any], *arguments: Any) ->
     raise HarnessFault(message)  # outside the handlers, because Dask makes pickle follow an exception's context
 
 
-class Pool(Generic[Key]):
+class Pool[Key]:
     """Submits calls to workers and collects their results.
 
     Use it as a context manager, so that no worker is left behind.
@@ -190,7 +187,7 @@ def call_in_new_worker(make: Callable[[], Executor], function: Callable[..., Any
         return result()
 
 
-def call_within_deadline(function: Callable[..., Result], *arguments: Any) -> Result:
+def call_within_deadline[Result](function: Callable[..., Result], *arguments: Any) -> Result:
     """Call a function that runs plans. Under a deadline that happens in a worker, which can be killed."""
     if seconds_left() == math.inf:
         return function(*arguments)

@@ -93,7 +93,7 @@ class Worker:
         try:
             self._channel.send(request)
             answer = self._channel.receive()
-        except (EOFError, OSError):
+        except EOFError, OSError:
             self.close()
             raise WorkerDied(self._cause) from None
         value, error_trace = pickle.loads(answer)
@@ -189,7 +189,7 @@ def serve(connection: socket.socket, parent: int, prepare: Callable[[], object] 
             answer = _answer(channel.receive())
             flush_output()
             channel.send(answer)
-    except (EOFError, ConnectionError, KeyboardInterrupt):
+    except EOFError, ConnectionError, KeyboardInterrupt:
         pass
     except BaseException:
         traceback.print_exc()

@@ -243,7 +243,7 @@ class Registers(ResumableWorkload):
         return [Request("read", change.key)] if "read" in self.needs else []
 
     def is_complete(self, answers: list[Any]) -> bool:
-        return not any(map(self.is_behind, self.last(0), answers))
+        return not any(map(self.is_behind, self.last(0), answers, strict=False))
 
 
 class PlainRegisters(Registers):

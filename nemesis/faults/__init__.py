@@ -6,7 +6,7 @@ Each kind is a file in this folder, with its inject and heal steps (``steps.py``
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Set
 from importlib import import_module
-from typing import Any, TypeVar
+from typing import Any
 
 from nemesis.backend_interface import NotSupported, Parameter
 from nemesis.faults.disks import DISK_ERRORS, LAST_ERROR, DiskCondition, DiskSteps
@@ -102,10 +102,7 @@ TARGET_CLASSES = (
 """Results of ``target_class``: the targets without names, and ``cluster`` for partitions of the whole cluster."""
 
 
-Family = TypeVar("Family", bound=Steps)
-
-
-def steps_as(kind: str, family: type[Family]) -> Family:
+def steps_as[Family: Steps](kind: str, family: type[Family]) -> Family:
     """The steps of ``kind``, which must be an instance of the ``Steps`` subclass ``family``.
 
     Raises NotSupported otherwise.

@@ -1,18 +1,13 @@
 """The fault ``hog``: a process competes with busy loops for its CPU."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 from nemesis.backend_interface import Evidence, Parameter
 from nemesis.faults.fault import ParameterSpec
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.steps import Slowdown
 from nemesis.faults.traits import Trait
-
-if TYPE_CHECKING:
-    from nemesis.processes import ProcessFaults, Victim
+lazy from nemesis.processes import ProcessFaults, Victim
 
 
 class Hog(Slowdown):

@@ -1,18 +1,14 @@
 """How faults are injected and healed. Each fault kind has a ``Steps`` object; this file has the shared ones."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import msgspec
 
 from nemesis.backend_interface import AgentView, Evidence, FaultHost, NotSupported, Parameter
 from nemesis.draws import Draw, below
 from nemesis.faults.fault import Fault
-
-if TYPE_CHECKING:
-    from nemesis.processes import ProcessFaults, Victim
+lazy from nemesis.processes import ProcessFaults, Victim
 
 
 class Active(msgspec.Struct):

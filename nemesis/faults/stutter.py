@@ -1,9 +1,6 @@
 """The fault ``stutter``: a process is paused and resumed in quick succession, so that it runs slowly."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 from nemesis.backend_interface import Evidence, Parameter
 from nemesis.faults.children import StutterChild, StutterProcess
@@ -11,9 +8,7 @@ from nemesis.faults.fault import LONGEST_NS, ParameterSpec
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.steps import Slowdown
 from nemesis.faults.traits import Trait
-
-if TYPE_CHECKING:
-    from nemesis.processes import ProcessFaults, Victim
+lazy from nemesis.processes import ProcessFaults, Victim
 
 
 class Stutter(Slowdown):

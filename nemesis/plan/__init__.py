@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable
 from itertools import islice
 from pathlib import Path
-from typing import Any, TypeVar, get_args, get_type_hints
+from typing import Any, get_args, get_type_hints
 
 import msgspec
 
@@ -124,7 +124,7 @@ def _check_size_limits(data: bytes, where: str) -> None:
         raise PlanError(where, [f"values are nested more deeply than the limit of {MAX_DEPTH} levels"])
     try:
         count = len(msgspec.json.decode(data, type=_RawFaults).faults)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return  # the full decoding that follows reports the error
     if count > MAX_FAULTS:
         raise PlanError(where, [f"faults: {count:,} are more than the limit of {MAX_FAULTS:,}; split the plan"])
@@ -232,10 +232,7 @@ def scaled(plan: Plan, factor: float) -> Plan:
     )
 
 
-Timed = TypeVar("Timed", bound=msgspec.Struct)
-
-
-def _scaled_times(record: Timed, factor: float) -> Timed:
+def _scaled_times[Timed: msgspec.Struct](record: Timed, factor: float) -> Timed:
     """Scale the fields that hold nanoseconds, except for None and -1 ("forever")."""
     times = {name: getattr(record, name) or 0 for name in record.__struct_fields__ if "_ns" in name}
     return msgspec.structs.replace(record, **{name: round(ns * factor) for name, ns in times.items() if ns > 0})

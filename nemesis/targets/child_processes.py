@@ -34,7 +34,7 @@ class Child(NamedTuple):
     is_helper: bool = False
 
     @classmethod
-    def from_proc(cls, pid: int, comm: bytes, cmdline: bytes, stat: bytes = b"") -> "Child":
+    def from_proc(cls, pid: int, comm: bytes, cmdline: bytes, stat: bytes = b"") -> Child:
         """The arguments are the contents of these files in /proc/PID."""
         name = comm.decode(errors="replace").strip()
         command = cmdline.replace(b"\0", b" ").decode(errors="replace").strip()

@@ -41,7 +41,7 @@ class Mark(NamedTuple):
             return False
         return previous.step == self.previous if self.previous else size == self.size
 
-    def updated(self, newer: "Mark") -> "Mark":
+    def updated(self, newer: Mark) -> Mark:
         """A size that varies does not identify the call."""
         size = self.size if self.size == newer.size else 0
         return newer._replace(size=size, seen=self.seen + newer.seen)

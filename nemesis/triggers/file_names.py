@@ -10,8 +10,9 @@ import re
 from collections import Counter
 from dataclasses import dataclass, field
 from functools import lru_cache
-from os.path import commonprefix
 from typing import NamedTuple
+
+from harness.text.prefixes import common_prefix
 
 NUMBER = "#"
 TURNS = 4
@@ -77,8 +78,8 @@ class _RandomName(NamedTuple):
 
 def _common_name(one: str, other: str) -> _RandomName:
     """Only whole words count, because two random ones may begin or end alike."""
-    prefix = commonprefix([one, other])  # noqa: RUF071 (characters are meant)
-    suffix = commonprefix([one[::-1], other[::-1]])[::-1]  # noqa: RUF071
+    prefix = common_prefix(one, other)
+    suffix = common_prefix(one[::-1], other[::-1])[::-1]
     whole_prefix = re.sub(r"[^\W_]*$", "", prefix)
     return _RandomName(re.sub(r"(?<=[\W_])_$", "", whole_prefix), re.sub(r"^\w*", "", suffix), len(one))
 

@@ -24,7 +24,7 @@ class RequestStep(NamedTuple):
 
     @classmethod
     @lru_cache(maxsize=SIGHTINGS_MAX)
-    def parse(cls, event: str) -> "RequestStep":
+    def parse(cls, event: str) -> RequestStep:
         """The parts that the event leaves out are ``*``."""
         operation, has_operation, rest = step_of(event).removeprefix(REQUEST).partition(": ")
         if not has_operation or " " in operation.strip():
@@ -36,7 +36,7 @@ class RequestStep(NamedTuple):
     def site(self) -> str:
         return f"{REQUEST}{self.operation}: {self.previous}{_THEN}{self.name}"
 
-    def covers(self, other: "RequestStep") -> bool:
+    def covers(self, other: RequestStep) -> bool:
         """Whether this step, as a pattern, matches the other in any letter case."""
         return all(matches(pattern.lower(), text.lower()) for pattern, text in zip(self, other, strict=True))
 

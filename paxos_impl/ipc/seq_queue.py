@@ -98,7 +98,7 @@ class SeqQueue:
                 except BlockingIOError:
                     if not self._wait(select.POLLOUT, until):
                         raise queue.Full from None
-                except (BrokenPipeError, ConnectionResetError):
+                except BrokenPipeError, ConnectionResetError:
                     raise EOFError("the other end of the mailbox is gone") from None
 
     def packets(self, item: bytes) -> list[bytes]:

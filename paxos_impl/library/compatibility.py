@@ -146,7 +146,7 @@ def _keeps(value: object, kind: Type) -> bool:
     """Whether this type reads a literal's value as it is."""
     try:
         return type(Validator({}).read(value, kind)) is type(value)
-    except (ValueError, KeyError):  # KeyError: it names a record
+    except ValueError, KeyError:  # KeyError: it names a record
         return any(_keeps(value, member) for member in kind.parts if kind.kind == "union")
 
 

@@ -31,12 +31,12 @@ class Validator:
                 if (fields := self._fields_in(value, member.name)) is not None:
                     return self.read_record(fields, member.name)
             elif member.kind == "dict" and isinstance(value, dict):
-                keys, items = map(self._read_all, (_within(member, value), value.values()), member.parts)
+                keys, items = map(self._read_all, (_within(member, value), value.values()), member.parts, strict=False)
                 return self.collect(dict, zip(keys, items, strict=True))
             elif member.kind in COLLECTIONS and isinstance(value, _ARRAYS):
                 return self.collect(COLLECTIONS[member.kind], self._read_all(_within(member, value), *member.parts))
             elif member.kind == "tuple" and isinstance(value, _ARRAYS) and len(value) == len(member.parts):
-                return tuple(map(self.read, value, member.parts))
+                return tuple(map(self.read, value, member.parts, strict=False))
         return self.read_single(value, kind.parts if kind.kind == "union" else (kind,))
 
     def collect(self, container: Any, items: Any) -> Any:
@@ -71,7 +71,7 @@ class Validator:
                 hint: Any = LEAVES[member.kind]
                 hint = Annotated[hint, msgspec.Meta(**member.limits)] if member.limits else hint
                 return msgspec.convert(value, hint, builtin_types=(bytes, bytearray))
-            except (msgspec.ValidationError, KeyError):
+            except msgspec.ValidationError, KeyError:
                 continue
         expected = " or ".join(f"{member.name or member.kind} {member.limits or ''}".strip() for member in members)
         raise ValueError(f"{reprlib.repr(value)} is not a valid {expected}")

@@ -22,7 +22,7 @@ _LIMITS = ("gt", "ge", "lt", "le", "multiple_of", "pattern", "min_length", "max_
 class Type(msgspec.Struct, frozen=True, omit_defaults=True):
     kind: str
     """One of ``LEAVES``, ``COLLECTIONS`` or ``RECORDS``, or "dict", "tuple", "union", "enum", "literal" or "any"."""
-    parts: "tuple[Type, ...]" = ()
+    parts: tuple[Type, ...] = ()
     name: str = ""
     """The key of a record's or an enum's ``Definition``."""
     limits: dict[str, Any] = {}

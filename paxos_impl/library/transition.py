@@ -97,7 +97,7 @@ class Transition:
         self._pack_state(machine.snapshot(), encoder)
         return {self._name_of(*field): total for field, total in encoder.dropped_sums.items()}
 
-    def _pack_state(self, state: Any, encoder: "_OldEncoder") -> bytes:
+    def _pack_state(self, state: Any, encoder: _OldEncoder) -> bytes:
         if self._old.state is not None and self.changes.new.state is not None:
             state = encoder.as_before(STATE, state, self._old.state, attributes_of(self._machine).default_of)
         return encoder.pack(state)

@@ -20,8 +20,6 @@ A class that overrides nothing, as after a rename in the protocol, is a *defect*
 refuse it, and the other bugs keep working.
 """
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import difflib
@@ -34,7 +32,6 @@ import traceback
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from types import ModuleType
-from typing import TypeVar
 
 from paxos_impl.mutants.source import OWN, text_of
 from paxos_impl.parts import CORRECT, PARTS_OF_ROLES, Parts
@@ -111,10 +108,7 @@ def _source_hash(classes: tuple[type, ...]) -> str:
     return hashlib.sha256(text_of(classes).encode()).hexdigest()
 
 
-Class = TypeVar("Class", bound=type)
-
-
-def mutant(
+def mutant[Class: type](
     id_: str,
     about: str = "",
     *,

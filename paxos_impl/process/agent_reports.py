@@ -20,7 +20,7 @@ _REPORTED_EVENTS = frozenset({"memory_lost", "rejoined", "snapshot_unfaithful", 
 class ReportingMonitor(Monitor):
     """The agent's side."""
 
-    def __init__(self, name: str, mailbox: Mailbox, active_s: "memoryview[float]") -> None:
+    def __init__(self, name: str, mailbox: Mailbox, active_s: memoryview[float]) -> None:
         super().__init__(name)
         self._mailbox = mailbox
         self._active_s = active_s

@@ -17,9 +17,10 @@ from multiprocessing.context import ForkProcess
 from multiprocessing.process import BaseProcess
 from multiprocessing.util import Finalize
 from pathlib import Path
-from typing import TYPE_CHECKING, Self
+from typing import Self
 
 from paxos_impl.errors import NodeFailed, SetupError
+from paxos_impl.ipc.forking import forking
 from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.process.admin.console import LocalConsole
 from paxos_impl.process.admin.desk import operated
@@ -48,9 +49,7 @@ from paxos_impl.process.safety.replay import check_directory
 from paxos_impl.runtime.config import Config
 from paxos_impl.settings import Settings, make_configs
 from paxos_impl.state_machine import StateMachine
-
-if TYPE_CHECKING:
-    from paxos_impl.process.clients.asynchronous import AsyncClient
+lazy from paxos_impl.process.clients.asynchronous import AsyncClient
 
 _CLOSED = "the cluster is closed"
 _POLL_S = 0.05
@@ -116,7 +115,7 @@ class Cluster:
         self._check_open()
         return Client(self._open_network, timeout_s, self._machine)
 
-    def async_client(self, timeout_s: float = TIMEOUT_S) -> "AsyncClient":
+    def async_client(self, timeout_s: float = TIMEOUT_S) -> AsyncClient:
         """Like ``client``, for asyncio."""
         from paxos_impl.process.clients.asynchronous import AsyncClient  # importing asyncio is slow
 
@@ -222,7 +221,7 @@ class Cluster:
 
         router = self._router = ForkProcess(target=route, name="router", daemon=True)
         _parent_of[router] = self._owner
-        with closing(control_far), attach_far:
+        with closing(control_far), attach_far, forking():
             router.start()
         cleanup.callback(router.join)
         cleanup.callback(router.kill)
@@ -286,7 +285,7 @@ class Cluster:
         parts = operated(self._parts)
         process = AgentProcess(config, incarnation, directory, own_end, prepare, parts)
         _parent_of[process] = self._owner
-        with closing(own_end):
+        with closing(own_end), forking():
             process.start()
         self.processes[name] = process
         return process

@@ -18,13 +18,12 @@ from collections.abc import Callable
 from contextlib import suppress
 from multiprocessing.connection import Connection
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 _STANDARD_STREAMS = (0, 1, 2)
 _USUAL_LIMIT = 1024
 _RELEASE_ATTEMPTS = 25
 _RELEASE_PAUSE_S = 0.02
-_Resource = TypeVar("_Resource")
 
 
 class Descriptor(NamedTuple):
@@ -99,7 +98,7 @@ def drop_descriptors(before_fork: set[Descriptor], shared: set[Descriptor], own:
     os.close(null)
 
 
-def once_released(acquire: Callable[[], _Resource]) -> _Resource:
+def once_released[Resource](acquire: Callable[[], Resource]) -> Resource:
     """Retry briefly for a lock or a port. A node that was killed just after a fork leaves them to its child for a moment."""
     for _ in range(_RELEASE_ATTEMPTS):
         try:

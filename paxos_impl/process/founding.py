@@ -16,16 +16,13 @@ import sys
 import tempfile
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from paxos_impl.errors import SetupError
 from paxos_impl.process.home import draft_of, library_home
 from paxos_impl.process.identity import FILE_NAME
-
-if TYPE_CHECKING:  # a Cluster uses this module, but nothing of TCP
-    from paxos_impl.process.tcp.addresses import Address
+lazy from paxos_impl.process.tcp.addresses import Address  # a Cluster uses this module, but nothing of TCP
 
 _REMEDIES = (
     "If this node has run before, start it with its directory, or add --rejoin if that is lost. "
@@ -49,7 +46,7 @@ class _Record(msgspec.Struct, frozen=True):
 class NodeRecord:
     """What this machine remembers about the node at one address."""
 
-    def __init__(self, cluster: str, own: "Address", everyone: list["Address"], directory: Path) -> None:
+    def __init__(self, cluster: str, own: Address, everyone: list[Address], directory: Path) -> None:
         self._key = ("node", cluster, str(own))
         self._own = own
         self._record = _Record(bytes(directory), [str(address) for address in everyone])
@@ -115,7 +112,7 @@ def _holds_cluster(directory: Path) -> bool:
     return any(directory.glob(f"*/{FILE_NAME}"))
 
 
-def _is_loopback(address: "Address") -> bool:
+def _is_loopback(address: Address) -> bool:
     try:
         return ipaddress.ip_address(address.host).is_loopback
     except ValueError:

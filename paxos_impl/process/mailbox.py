@@ -144,7 +144,7 @@ class Mailbox:
                     continue
                 except BlockingIOError:
                     pass
-                except (BrokenPipeError, ConnectionResetError):
+                except BrokenPipeError, ConnectionResetError:
                     raise EOFError("the network is gone") from None
             if len(frame) > LONGEST_BYTES or (self._waiting and self._waiting_bytes + len(frame) > WAITING_BYTES_MAX):
                 self.dropped += 1
@@ -163,7 +163,7 @@ class Mailbox:
                 self._waiting_bytes -= len(waiting.popleft())
         except BlockingIOError:
             pass
-        except (BrokenPipeError, ConnectionResetError):
+        except BrokenPipeError, ConnectionResetError:
             raise EOFError("the network is gone") from None
 
     def _send_until_readable(self, until: float | None) -> None:

@@ -140,7 +140,7 @@ class Router:
                             receiver.send_packet(frame)
                             forwarded += 1
                             continue
-                        except (BlockingIOError, BrokenPipeError, ConnectionResetError):
+                        except BlockingIOError, BrokenPipeError, ConnectionResetError:
                             pass
                     self.forward_slowly(target, frame)
         except BlockingIOError:
@@ -186,7 +186,7 @@ class Router:
                 self.forwarded += 1
         except BlockingIOError:
             return False
-        except (BrokenPipeError, ConnectionResetError):
+        except BrokenPipeError, ConnectionResetError:
             self.undeliverable += len(waiting)
             waiting.clear()
             packets.clear()

@@ -10,7 +10,7 @@ Rules that all roles share live here: the order of ballots, what counts as a quo
 """
 
 from collections.abc import Callable, Collection
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from typing import Any, Concatenate
 
 from paxos_impl.messages import AnyMessage, Ballot
 from paxos_impl.runtime.component import Component
@@ -18,8 +18,6 @@ from paxos_impl.runtime.context import Context
 from paxos_impl.storage.log import AnyRecord, Checkpoint
 
 Handler = Callable[[int, Any], None]
-Arguments = ParamSpec("Arguments")
-Part = TypeVar("Part", bound=Component)
 
 
 class ProtocolViolation(Exception):
@@ -38,12 +36,12 @@ class Agent(Component):
         self.incarnations: dict[int, int] = {}
         """Sender -> its latest incarnation."""
 
-    def make(
+    def make[**Arguments, Part: Component](
         self, part: Callable[Concatenate[Context, Arguments], Part], *args: Arguments.args, **kwargs: Arguments.kwargs
     ) -> Part:
         """Make a part of this role, or the planted bug that replaces it."""
-        part = self.context.planted.get(part, part)
-        return part(self.context, *args, **kwargs)
+        made: Part = self.context.planted.get(part, part)(self.context, *args, **kwargs)
+        return made
 
     # -- events -------------------------------------------------------------------------------------------------------
 

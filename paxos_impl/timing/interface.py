@@ -5,8 +5,6 @@ A method whose name begins with ``on_`` reports an event, and the others ask a q
 Timing may react to an event with one of the actions in ``views.py``. It may ignore those that are not abstract.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection
 from typing import Any

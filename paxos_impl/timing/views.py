@@ -5,8 +5,6 @@ The actions repeat a request or begin an election, which Paxos tolerates however
 The type checker holds the package to these views.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, NamedTuple, Protocol
 

@@ -153,7 +153,7 @@ class Drawing:
             self._draw_arrow(arrow)
 
     @classmethod
-    def of(cls, explanation: Explanation) -> "Drawing":
+    def of(cls, explanation: Explanation) -> Drawing:
         return cls(explanation.events, explanation.nodes, explanation.sources)
 
     @property

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from harness.record.results import SHRINK_FACTS, SHRUNK_RUN, FaultResult, Results, Violation, leading_violation
 from harness.record.safety import safety_first
@@ -45,7 +45,6 @@ from reports.text.failure import explain_command, explained, summarize_failure
 MAX_RULES = 10
 MAX_OTHERS = 8
 MAX_DIAGRAMS = 3
-Part = TypeVar("Part")
 
 
 @dataclass(frozen=True)
@@ -79,7 +78,7 @@ def report_html(
     """
     all_warnings = [*model.warnings, *warnings]
 
-    def try_build(name: str, make: Callable[[], Part]) -> Part | None:
+    def try_build[Part](name: str, make: Callable[[], Part]) -> Part | None:
         """Call ``make``. If it fails, add a warning and return None."""
         try:
             return make()

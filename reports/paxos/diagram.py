@@ -10,7 +10,6 @@
 
 from collections.abc import Iterator, Sequence
 from itertools import islice
-from typing import TypeVar
 
 from harness.record.explanation import Event
 from harness.record.results import Violation
@@ -28,7 +27,6 @@ MAX_MESSAGES = 80
 PHASE_1 = ("Prepare", "Promise")
 NO_MESSAGES = "This run's trace has no messages, so there are no arrows, and disk contents are known only at restarts."
 _VIOLATIONS_TRIED = 3
-_Row = TypeVar("_Row")
 
 
 def diagram(model: RunModel, violation: Violation) -> Diagram | None:
@@ -53,7 +51,7 @@ def diagram(model: RunModel, violation: Violation) -> Diagram | None:
     return Diagram(Drawing(events, lanes, arrows=arrows), notes, found.letters.legend)
 
 
-def _abridged(rows: list[_Row]) -> list[_Row]:
+def _abridged[Row](rows: list[Row]) -> list[Row]:
     """At most ``MAX_STEPS`` rows: a quarter from the beginning, and the others from the end."""
     if len(rows) <= MAX_STEPS:
         return rows

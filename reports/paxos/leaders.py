@@ -1,7 +1,5 @@
 """Who led the built-in Paxos when, for the chart below the agreement view. An *agent* is a node."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator
 from dataclasses import dataclass

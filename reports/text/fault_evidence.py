@@ -53,7 +53,7 @@ def _clauses(evidence: Mapping[str, Any]) -> list[str]:
 def _clause(name: str, value: Any) -> str:
     try:
         return _PHRASES[name](value)
-    except (KeyError, TypeError, ValueError, AttributeError):  # a stored run may have any value under any key
+    except KeyError, TypeError, ValueError, AttributeError:  # a stored run may have any value under any key
         label = shown(name.removesuffix("_ns"), 40).replace("_", " ")
         if name.endswith("_ns") and isinstance(value, int):
             return f"{label}: {span(value)}"

@@ -1,7 +1,5 @@
 """The calculations of the benchmarks."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The page of the benchmarks."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import benchmarks

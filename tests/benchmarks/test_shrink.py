@@ -1,7 +1,5 @@
 """The shrink benchmark starts from failing plans."""
 
-from __future__ import annotations
-
 from benchmarks.shrink import first_failing
 from harness.paxos.backends.simulated.simulation import Simulation
 from paxos_impl.mutants.registry import find

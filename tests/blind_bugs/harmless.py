@@ -6,8 +6,6 @@ checker says against one of them is a false alarm, unless that reasoning is wron
     torture matrix --mutants tests/blind_bugs/harmless.py --trials 1 --budget 100
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

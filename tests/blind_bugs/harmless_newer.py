@@ -6,8 +6,6 @@ false alarm, unless that reasoning is wrong.
     torture matrix --mutants tests/blind_bugs/harmless_newer.py --trials 1 --budget 100
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any
 

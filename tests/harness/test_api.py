@@ -1,7 +1,5 @@
 """The public API: its names, its arguments, how it stores a system, and the examples of its page."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The command line: help, JSON output, error messages and exit codes."""
 
-from __future__ import annotations
-
 import errno
 import json
 import os

@@ -1,7 +1,5 @@
 """The import rules of docs/internals/architecture.md: layers, no cycles, and generic code that knows nothing of Paxos."""
 
-from __future__ import annotations
-
 import ast
 import functools
 import graphlib
@@ -43,7 +41,7 @@ LAYERS = (
     {"harness.stored"},
     {"nemesis"},
     {"paxos_impl"},
-    {"harness.plugins", "harness.ipc", "harness.text", "harness.hidden_packages"},
+    {"harness.plugins", "harness.ipc", "harness.text", "harness.hidden_packages", "harness.introspection"},
 )
 """From the top down. Packages in one layer do not import each other."""
 LAYER_OF = {package: layer for layer, packages in enumerate(LAYERS) for package in packages}
@@ -110,7 +108,7 @@ LOADED_BY_SHORT_NAME = {
 """A package -> the files that load its modules by their last names."""
 IMPORT_OR_SKIPPED = re.compile(
     r"""
-      \n[ ]*+ ( from[ ][\w.]+[ ]import[ ]\([^)]*\) | (?:from[ ][\w.]+[ ])?import[ ][^\n]* )
+      \n[ ]*+ (?:lazy[ ])? ( from[ ][\w.]+[ ]import[ ]\([^)]*\) | (?:from[ ][\w.]+[ ])?import[ ][^\n]* )
     | \#[^\n]*
     | "{3} (?:[^"\\]++|\\.|"(?!""))*+ "{3}
     | '{3} (?:[^'\\]++|\\.|'(?!''))*+ '{3}
@@ -269,7 +267,7 @@ def test_the_virtual_kernel_imports_its_mutual_types_only_for_mypy() -> None:
     assert TYPES_ONLY.issubset(edges()), "remove the exception that is no longer needed"
     paths = sources()
     for module, imported in TYPES_ONLY:
-        at_run_time = re.sub(r"\nif TYPE_CHECKING:(\n+ .*)+", "", text_of(paths[module]))
+        at_run_time = re.sub(r"\nlazy .*", "", text_of(paths[module]))
         assert imported not in {getattr(node, "module", None) for node in import_statements(at_run_time)}
 
 

@@ -1,7 +1,5 @@
 """The pytest fixture: its results, its messages and its cache of failing plans."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Synthetic trials and rows for tests of the kill matrix."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from harness.paxos.mutation.summary import MatrixRow

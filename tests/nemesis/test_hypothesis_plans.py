@@ -1,10 +1,7 @@
 """Plans drawn by Hypothesis are plans a user may run, and shrink to simple ones."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
-from typing import TypeVar
 
 import pytest
 from hypothesis import Phase, find, given, settings
@@ -15,10 +12,8 @@ from nemesis.faults import KINDS, Fault
 from nemesis.hypothesis_plans import faults, plans
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, decode_plan, encode_plan, scaled, validate
 
-Drawn = TypeVar("Drawn")
 
-
-def simplest(strategy: st.SearchStrategy[Drawn]) -> Drawn:
+def simplest[Drawn](strategy: st.SearchStrategy[Drawn]) -> Drawn:
     """Hypothesis begins with it."""
     return find(strategy, lambda _: True, settings=settings(phases=[Phase.generate], derandomize=True, database=None))
 

@@ -1,7 +1,5 @@
 """Process faults on real, small processes."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Named steps for scenarios with one acceptor. The test plays its peers, and sees only the messages that it sends."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from paxos_impl.messages import Accept, AnyMessage, Ballot, Heartbeat, Learn, Prepare, Value

@@ -4,8 +4,6 @@ Messages wait in ``wire`` until they are delivered, a log is durable when its sy
 request. Every traced step also goes to the online oracles; see ``cluster.violations``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, NamedTuple
 

@@ -4,8 +4,6 @@ A node does no I/O. You give it messages and times, and it gives you messages, d
 that a host (the simulator, a real process or this file) ever does.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.paxos.backends.simulated.disk import SimulatedDisk

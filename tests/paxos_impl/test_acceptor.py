@@ -1,7 +1,5 @@
 """The acceptor: its promises and votes, and how it reports and recovers them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """What all roles share: the order of ballots, quorums, stale messages, timers, the counting of votes."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

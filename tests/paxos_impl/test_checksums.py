@@ -1,7 +1,5 @@
 """Checksums: replicas compare their states after one slot, and a damaged one rebuilds its state."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The client session: retries, the choice of server, and when a failure is definite."""
 
-from __future__ import annotations
-
 import pytest
 
 from paxos_impl.client import ClientSession, Finished

@@ -1,7 +1,5 @@
 """Election: pre-vote, timeouts, backoff, check-quorum, yielding."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Epochs: a bound operation that waits through a change of leader is refused, and definitely did not happen."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from paxos_impl.client import ClientSession

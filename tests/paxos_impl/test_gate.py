@@ -1,7 +1,5 @@
 """The send barrier: no message is sent before the records that it relies on are durable."""
 
-from __future__ import annotations
-
 from typing import Any, get_args
 
 import msgspec

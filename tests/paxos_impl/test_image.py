@@ -1,7 +1,5 @@
 """Snapshots of a large state: in pieces, between other events, at other slots in each process."""
 
-from __future__ import annotations
-
 import errno
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The protocol code does no I/O, as the imports of its modules show. Streams of random numbers are passed in."""
 
-from __future__ import annotations
-
 import ast
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The key-value store."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

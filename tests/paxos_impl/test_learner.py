@@ -1,7 +1,5 @@
 """The learner: which values it takes as chosen, the order in which it applies them, and how it catches up."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Leases: no other node can become leader while the leader relies on one, as long as the clock drift is within its bound."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -4,8 +4,6 @@ The records are rounds 1, 2, 3, …, and a checkpoint of round n replaces all ro
 if it is a sequence without gaps that ends at or after the last durable round.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable, Iterator
 from typing import Any

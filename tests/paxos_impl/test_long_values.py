@@ -1,7 +1,5 @@
 """Long values: what a leader sends at once, and what a new one has to fetch."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

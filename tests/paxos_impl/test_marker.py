@@ -1,7 +1,5 @@
 """The marker: how a node detects that it has lost durable data, and what it does then."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Adding, removing and replacing members: first the decrees alone, then in a cluster that is driven by hand."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A node that lost its disk rejoins as a new member, and its earlier promises do not count."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Messages: they survive the wire, sort as ballots must, and stay under their bound."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 from hypothesis import given

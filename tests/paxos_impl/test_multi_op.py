@@ -1,7 +1,5 @@
 """Several operations as one command: a guard, a list for when it holds, and one for when it does not."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

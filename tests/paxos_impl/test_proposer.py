@@ -1,7 +1,5 @@
 """The proposer: phase 1 in pages, the choice of value, counting votes, retransmission and refusals."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

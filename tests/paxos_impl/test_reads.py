@@ -1,7 +1,5 @@
 """Reads by index: the leader answers from its state, when a quorum has confirmed that it still leads."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A replica has one log for all roles, and compacts it only after its own snapshots."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from paxos_impl.messages import Command

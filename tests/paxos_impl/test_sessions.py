@@ -1,7 +1,5 @@
 """Sessions: a command is executed once, however often it is chosen."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from paxos_impl.messages import EXPIRED, OK, Command

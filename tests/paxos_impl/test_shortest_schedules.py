@@ -3,8 +3,6 @@
 Each is driven by hand, so that a failure shows the exact message that breaks the rule.
 """
 
-from __future__ import annotations
-
 from itertools import combinations, pairwise
 from typing import Any
 

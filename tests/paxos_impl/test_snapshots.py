@@ -1,7 +1,5 @@
 """Snapshot transfer to a peer that needs compacted slots: pages, loss, duplicates, two senders and newer snapshots."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Plans that once failed on the correct code: each passes now, and fails if its fix is undone."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Plans made by hand that show a planted bug which drawn schedules hardly ever meet. The name of a file begins with its id."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

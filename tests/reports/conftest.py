@@ -6,8 +6,6 @@
 page).
 """
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Black-box runs that fail in different ways, for the tests of the page."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.harness.checkers.blackbox.recordings import NODES, Run, ns

@@ -1,7 +1,5 @@
 """A run directory becomes tables; whatever is missing or torn becomes a warning, never an exception."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable
 from itertools import product

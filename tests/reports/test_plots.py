@@ -1,7 +1,5 @@
 """The pictures: they can be drawn for every story, stand alone, and are the same bytes each time."""
 
-from __future__ import annotations
-
 import io
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Windows, availability, censored recovery, and comparisons with few false alarms."""
 
-from __future__ import annotations
-
 import math
 
 import numpy as np

@@ -1,7 +1,5 @@
 """The formatting of times, percentages and untrusted values."""
 
-from __future__ import annotations
-
 import unicodedata
 
 import pytest

@@ -36,7 +36,7 @@ def offered(owner: str) -> set[str]:
     kind, _, name = owner.partition(" ")
     try:
         return KINDS[kind](name)
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         return set()
 
 
@@ -75,7 +75,7 @@ def _parameters(path: str) -> set[str]:
     function: Any = functools.reduce(getattr, names, import_module(package))
     try:
         parameters = set(inspect.signature(function).parameters)
-    except (TypeError, ValueError):  # a constant, or a built-in exception's subclass
+    except TypeError, ValueError:  # a constant, or a built-in exception's subclass
         return set()
     if function in (harness.run, harness.simulate):
         parameters.update(Options.__annotations__)

@@ -29,7 +29,7 @@ def parse(text: str) -> ast.Module:
     try:
         with warnings.catch_warnings(action="ignore"):
             return ast.parse(text)
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return ast.Module([ast.Assert(ast.Constant(text))], [])
 
 

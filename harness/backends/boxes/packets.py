@@ -23,7 +23,7 @@ class Flow(NamedTuple):
     source: tuple[str, int]
     destination: tuple[str, int]
 
-    def reverse(self) -> "Flow":
+    def reverse(self) -> Flow:
         return Flow(self.protocol, self.destination, self.source)
 
 
@@ -63,7 +63,7 @@ class Packet:
             return None
         return Packet(self.data[self._payload_at + _ICMP_HEADER_BYTES :]).flow()
 
-    def without_udp_checksum(self) -> "Packet":
+    def without_udp_checksum(self) -> Packet:
         """The kernel leaves the checksum to the device, and a veth never computes it. UDP may go without one."""
         offset = _CHECKSUM_AT[IPPROTO_UDP]
         if self.protocol != IPPROTO_UDP or not self._field(offset, 2):
@@ -71,7 +71,7 @@ class Packet:
         start = self._payload_at + offset
         return Packet(self.data[:start] + bytes(2) + self.data[start + 2 :])
 
-    def with_address_replaced(self, old: str, new: str) -> "Packet":
+    def with_address_replaced(self, old: str, new: str) -> Packet:
         addresses = b"".join(socket.inet_aton(new if ip == old else ip) for ip in (self.source, self.destination))
         data = bytearray(self.without_udp_checksum().data)
         # A checksum is the negative sum of 16-bit words modulo 0xFFFF, and so is linear in the addresses.

@@ -1,7 +1,5 @@
 """The files and folders of a disk, and the entries of its journal."""
 
-from __future__ import annotations
-
 import stat
 from collections.abc import Iterator
 from dataclasses import InitVar, dataclass, field

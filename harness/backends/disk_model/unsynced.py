@@ -60,7 +60,7 @@ class Change:
         self.time_ns = time_ns
 
     @classmethod
-    def resize(cls, old_size: int, new_size: int, old: bytes, time_ns: int) -> "Change":
+    def resize(cls, old_size: int, new_size: int, old: bytes, time_ns: int) -> Change:
         return cls(offset=new_size, length=0, old=old, size=old_size, time_ns=time_ns)
 
     @property
@@ -75,7 +75,7 @@ class Change:
     def end(self) -> int:
         return self.offset + self.length
 
-    def part(self, start: int, end: int) -> "Change":
+    def part(self, start: int, end: int) -> Change:
         """The part of this write between two offsets."""
         part = Change(start, end - start, self.old[start - self.offset : end - self.offset], self.size, self.time_ns)
         part.number = self.number

@@ -21,8 +21,6 @@ and recorded in one of two undo logs, each with its own sequence numbers and lim
 and ``data_log.py`` for contents. A sync drops records, and a power cut (``damage.py``) undoes them.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import stat

@@ -190,7 +190,7 @@ class _PrivateMounts:
         with ExitStack() as stack:
             try:
                 source = stack.enter_context(pinned(host_path))
-            except (FileNotFoundError, PermissionError):
+            except FileNotFoundError, PermissionError:
                 return  # the entry has been removed, or the node would have no access to it anyway
             with suppress(FileNotFoundError):  # if it is removed now, the node sees an empty entry
                 if self._mounts.get(path, "").startswith(NEVER_EXAMINED) or not source.is_dir():

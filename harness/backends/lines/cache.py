@@ -5,7 +5,6 @@ import zlib
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -13,7 +12,6 @@ from harness.files import cache_directory, write_atomically
 
 MIN_CACHED_LINES = 1000
 MAX_CACHED_TABLES = 100
-Entry = TypeVar("Entry")
 
 
 def table_key(content: bytes, *settings: object) -> str:
@@ -22,10 +20,10 @@ def table_key(content: bytes, *settings: object) -> str:
     return hashlib.sha256(hashlib.sha256(content).digest() + described).hexdigest()[:32]
 
 
-def load_cached(key: str, kind: type[Entry]) -> Entry | None:
+def load_cached[Entry](key: str, kind: type[Entry]) -> Entry | None:
     try:
         return msgspec.msgpack.decode((cache_directory("lines") / key).read_bytes(), type=kind)
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return None
 
 

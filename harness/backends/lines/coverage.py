@@ -1,7 +1,5 @@
 """Which lines have run: in one run, or merged over a campaign."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable
 from pathlib import Path
@@ -48,7 +46,7 @@ def read_coverage(directory: Path) -> Coverage:
     """A run's coverage; empty if it has recorded none, or if the file is damaged."""
     try:
         return msgspec.json.decode((directory / FILE).read_bytes(), type=Coverage)
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return Coverage()
 
 

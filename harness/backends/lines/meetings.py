@@ -6,20 +6,17 @@ searched for atomic instructions, and for calls of functions with telling names.
 The fault ``interleave`` draws from these places, so a change to the rules changes the replay of stored plans.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING, cast
+from typing import cast
+
+lazy from elftools.elf.elffile import ELFFile  # pyelftools is slow to import, and Go's programs do not need it
+lazy from elftools.elf.sections import SymbolTableSection
 
 from harness.backends.lines.elf import Elf
 from harness.backends.lines.symbols import Routine
-
-if TYPE_CHECKING:  # pyelftools is slow to import, and Go's programs do not need it
-    from elftools.elf.elffile import ELFFile
-    from elftools.elf.sections import SymbolTableSection
 
 _SYNCHRONIZES = re.compile(
     r"""

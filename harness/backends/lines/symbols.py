@@ -1,18 +1,16 @@
 """The functions of an ELF file: from its symbols, or if it is stripped from its unwinding table."""
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from itertools import pairwise
-from typing import TYPE_CHECKING
+
+lazy from elftools.elf.elffile import (
+    ELFFile,  # pyelftools takes a tenth of a second to import, and most runs never need it
+)
 
 from harness.backends.lines.demangling import demangled
-
-if TYPE_CHECKING:  # pyelftools takes a tenth of a second to import, and most runs never need it
-    from elftools.elf.elffile import ELFFile
 
 _FUNCTION = 2  # STT_FUNC
 _TYPE_MASK = 0xF

@@ -93,7 +93,7 @@ def why_silent(command: Sequence[str], init: bytes, starts_s: float = 0.0) -> st
             if b"\n" in early:
                 return ""  # it flushes, so the original is merely slow
             output = early + copy.communicate(None, COPY_S)[0]
-        except (subprocess.TimeoutExpired, BrokenPipeError):
+        except subprocess.TimeoutExpired, BrokenPipeError:
             return ""
         finally:
             with suppress(ProcessLookupError):

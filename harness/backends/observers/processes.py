@@ -33,7 +33,7 @@ def _is_pending(process: psutil.Process, number: int) -> bool:
     """A process that waits for a processor or a disk obeys a signal later, but runs none of its code before that."""
     try:
         [mask] = procfs.status_field(process.pid, "ShdPnd")
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return False
     return bool(int(mask, 16) & (1 << (number - 1)))
 

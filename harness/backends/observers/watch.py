@@ -21,7 +21,7 @@ class Check(Observer):
 class Watch(Observer):
     """All checks of one fault. ``watches`` lists those of the active faults; it adds and removes itself."""
 
-    def __init__(self, active: Active, watches: list["Watch"]) -> None:
+    def __init__(self, active: Active, watches: list[Watch]) -> None:
         self.active = active
         self.checks: Sequence[Check] = ()
         self._watches = watches

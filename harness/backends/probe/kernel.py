@@ -22,6 +22,7 @@ from harness.backends.probe.abilities import Abilities, platform_limit
 from harness.backends.probe.advice import FUSE, TUN, problem
 from harness.backends.virtual.kernel import x86_64
 from harness.temporary import TemporaryDirectory
+from paxos_impl.ipc.forking import forking
 
 _libc = ctypes.CDLL(None, use_errno=True)
 _PTRACE_SEIZE = 0x4206
@@ -138,7 +139,8 @@ def _try_ptrace() -> str:
 def _in_child(function: Callable[[], str]) -> str:
     """Call a function that changes its process for good. Raises ChildProcessError if it does not return."""
     answer, far_end = os.pipe()
-    child = os.fork()
+    with forking():
+        child = os.fork()
     if child == 0:
         code = 1
         try:

@@ -116,7 +116,7 @@ class ListeningInlet(Inlet):
 class _StreamInlet(Inlet):
     """One end of a connection. What it reads is written to the socket of ``opposite``."""
 
-    opposite: "_StreamInlet"
+    opposite: _StreamInlet
     has_delivered_end = False
 
     def _read_one(self) -> None:

@@ -32,7 +32,7 @@ class Place(NamedTuple):
     folder: bytes = b"/"
 
     @classmethod
-    def here(cls, folder: bytes = b"/") -> "Place":
+    def here(cls, folder: bytes = b"/") -> Place:
         return cls(os.open("/proc/self/ns/net", os.O_RDONLY), os.open("/proc/self/ns/mnt", os.O_RDONLY), folder)
 
     def close(self) -> None:

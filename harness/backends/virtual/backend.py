@@ -16,7 +16,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 import msgspec
 import psutil
@@ -70,7 +70,6 @@ from nemesis.triggers.sites import operation_of
 
 GRID_NS = 50 * MILLISECOND
 _EACH_STEP = frozenset(EACH + kind for kind in (PROMISED, ACCEPTED, LEARNED))
-Result = TypeVar("Result")
 
 
 class VirtualBackend:
@@ -397,7 +396,7 @@ class VirtualBackend:
         """Also returns the new situations; see ``imaging``."""
         return self._step(self._simulation.run_with_images, longest_ns)
 
-    def _step(self, run: Callable[[int, frozenset[str]], Result], longest_ns: int) -> Result:
+    def _step[Result](self, run: Callable[[int, frozenset[str]], Result], longest_ns: int) -> Result:
         grid_ns = (self._load_started and self.plan.virtual.poll_ns) or GRID_NS
         next_poll_ns = self._tracer_ns - self._tracer_ns % grid_ns + grid_ns
         until_ns = min(self._tracer_ns + longest_ns, next_poll_ns)

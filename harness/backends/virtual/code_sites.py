@@ -8,8 +8,6 @@ about each Java class when a JVM first loads it.
 A *site* is the name of a line or function in a trigger, such as ``line:raft.go:120``. It is also the kind of the event.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
@@ -18,7 +16,6 @@ from contextvars import ContextVar
 from functools import lru_cache
 from pathlib import Path
 from random import Random
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -35,9 +32,7 @@ from nemesis.plan import Plan
 from nemesis.plan.reproducer import SourceLine
 from nemesis.triggers import event_of
 from nemesis.triggers.sites import CODE, LINE
-
-if TYPE_CHECKING:
-    from harness.backends.virtual.remote import RemoteBreakpoints
+lazy from harness.backends.virtual.remote import RemoteBreakpoints
 
 MAX_TABLES = 200
 OTHER_LINES = 0.1

@@ -3,10 +3,7 @@
 ``fault`` is a fault's index in the plan, and ``agents`` are node numbers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
-from typing import TYPE_CHECKING
 
 from harness.backends.virtual.code_sites import CodeSites
 from harness.backends.virtual.messages import DiskSetting
@@ -14,9 +11,7 @@ from harness.backends.virtual.nodes import MachineControl
 from nemesis.backend_interface import Evidence, LinkRule, NotSupported
 from nemesis.faults import KINDS, Parameter, beyond_disks
 from nemesis.faults.interleave import INTERLEAVE
-
-if TYPE_CHECKING:
-    from harness.backends.virtual.remote import RemoteSimulation
+lazy from harness.backends.virtual.remote import RemoteSimulation
 
 NO_SUCH_FAULT = "only the built-in Paxos has this fault"
 

@@ -3,13 +3,11 @@
 It starts and stops the node's programs, and explains why one has ended.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -38,9 +36,7 @@ from nemesis.backend_interface import Evidence
 from nemesis.faults import Parameter, errors_at_exit, fault_counts, injected_errors, steps_as
 from nemesis.faults.disk_full import ALL_CALLS
 from nemesis.faults.disks import Conditions, DiskCondition, DiskSteps
-
-if TYPE_CHECKING:
-    from harness.backends.virtual.remote import RemoteSimulation
+lazy from harness.backends.virtual.remote import RemoteSimulation
 
 INHERITED = re.compile(
     r"HOME|USER|LD_LIBRARY_PATH|PYTHONPATH|PYTHONHOME|JAVA_HOME|CLASSPATH|NODE_PATH|(A|T|UB|M)SAN_OPTIONS"

@@ -3,19 +3,14 @@
 ``agents`` are node numbers. ``process`` names one process of a node; "" means all of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
 from harness.backends.virtual.nodes import MachineControl, ProgramState
 from harness.backends.virtual.traced_clients import TracedClients, Wait
 from nemesis.backend_interface import Evidence
-
-if TYPE_CHECKING:
-    from harness.backends.virtual.remote import RemoteSimulation
+lazy from harness.backends.virtual.remote import RemoteSimulation
 
 
 class ProcessFaults:

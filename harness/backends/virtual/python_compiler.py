@@ -68,7 +68,7 @@ class PythonCompiler:
             pickle.dump((module.source, module.optimization), server.stdin)
             server.stdin.flush()
             return bytes(pickle.load(server.stdout))
-        except (EOFError, OSError, pickle.UnpicklingError):
+        except EOFError, OSError, pickle.UnpicklingError:
             if server.wait() > 0:  # it cannot start without the node's environment, and that is so in every run
                 return b""
             raise RunDisturbed(f"{interpreter} was killed while it compiled a module") from None

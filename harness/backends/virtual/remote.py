@@ -5,7 +5,7 @@ this module loads the tracer's code, which needs Linux.
 """
 
 from collections.abc import Callable
-from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
+from typing import Any, Concatenate
 
 from harness.backends.virtual.messages import Request
 from harness.backends.virtual.network.links import Network
@@ -15,13 +15,10 @@ from harness.backends.virtual.tracer.imaging import Imaging
 from harness.backends.virtual.tracer.simulation import Simulation
 from nemesis.faults.active_links import Links
 
-Part = TypeVar("Part")
-Result = TypeVar("Result")
-Parameters = ParamSpec("Parameters")
 Send = Callable[[Request], Any]
 
 
-class Remote(Generic[Part]):
+class Remote[Part]:
     """Represents one part of the simulation. ``locate`` runs in the tracer, and returns that part."""
 
     def __init__(self, send: Send, locate: Callable[[Simulation], Part]) -> None:
@@ -29,7 +26,7 @@ class Remote(Generic[Part]):
         self.locate = locate
 
 
-def forwarded(
+def forwarded[Part, **Parameters, Result](
     method: Callable[Concatenate[Part, Parameters], Result],
 ) -> Callable[Concatenate[Remote[Part], Parameters], Result]:
     """Return a method with the same signature that calls ``method`` in the tracer."""

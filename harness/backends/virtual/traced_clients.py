@@ -1,13 +1,10 @@
 """Starts the processes that run the user's client code under the tracer, and sends them commands."""
 
-from __future__ import annotations
-
 import pickle
 import queue
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec.structs import replace
@@ -23,9 +20,7 @@ from nemesis.backend_interface import Evidence
 from nemesis.plan import SECOND, Plan, Virtual, encode_plan
 from nemesis.tolerance.damaged_nodes import replacement_evidence
 from paxos_impl.ipc.seq_queue import SeqQueue
-
-if TYPE_CHECKING:
-    from harness.backends.virtual.remote import RemoteSimulation
+lazy from harness.backends.virtual.remote import RemoteSimulation
 
 REPLACE_S = 10.0
 """How long the system's ``replace`` hook is retried."""
@@ -85,7 +80,7 @@ class TracedClients:
         self._wait(lambda: not helper.alive(), 2 * REPLACE_S)
         try:
             return msgspec.msgpack.decode(helper.queue.get(block=False), type=str)
-        except (queue.Empty, EOFError):
+        except queue.Empty, EOFError:
             if helper.alive():
                 return f"replace() has not returned within {2 * REPLACE_S:g} s"
             log = f"logs/clients-{helper.number}.log"

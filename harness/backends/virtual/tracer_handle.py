@@ -3,8 +3,6 @@
 Tracers are forked by a launcher process (``tracer/main.py``) that exits with the harness.
 """
 
-from __future__ import annotations
-
 import atexit
 import os
 import pickle
@@ -18,7 +16,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from multiprocessing.connection import Connection, wait
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from harness.backends.contract import BackendError, LimitReached, RunDisturbed
 from harness.backends.python_command import ROOT
@@ -47,9 +45,7 @@ from harness.backends.virtual.questions import (
 from harness.errors import Disturbed
 from harness.ipc import processor_time
 from harness.ipc.syscalls import pidfd_send_signal
-
-if TYPE_CHECKING:
-    from harness.backends.virtual.remote import RemoteSimulation
+lazy from harness.backends.virtual.remote import RemoteSimulation
 
 USE_BOXES = "Run it in real time instead: torture run --system …"
 TRACER_KILLED = "the tracer was killed from outside, perhaps for lack of memory"
@@ -244,7 +240,7 @@ class Tracer:
             self.heartbeats += 1
         try:
             message: Reply | Binary | Exception = pickle.loads(self._connection.recv_bytes())
-        except (EOFError, OSError):
+        except EOFError, OSError:
             raise RunDisturbed(TRACER_KILLED) from None
         return message
 

@@ -38,7 +38,7 @@ def write_untested(directory: Path, untested: Iterable[Found]) -> None:
 def read_untested(directory: Path, adapt: Callable[[Plan], Plan]) -> list[Found]:
     try:
         groups = msgspec.json.decode(gzip.decompress((directory / FILE).read_bytes()), type=list[_Group])
-    except (OSError, EOFError, zlib.error, msgspec.DecodeError):
+    except OSError, EOFError, zlib.error, msgspec.DecodeError:
         return []
     untested = []
     for group in groups:

@@ -48,7 +48,7 @@ class CrashTest(NamedTuple):
     variant: Variant
     record: bytes
     estimated_calls: int
-    failure: "Reported | None" = None
+    failure: Reported | None = None
     """Set once its image has failed."""
 
 
@@ -59,7 +59,7 @@ class Reported(NamedTuple):
     context: str
     files: str
 
-    def explains(self, other: "Reported") -> bool:
+    def explains(self, other: Reported) -> bool:
         is_alike = is_specific(self.symptom) or (self.context, self.files) == (other.context, other.files)
         return is_alike and is_same(self.symptom, other.symptom)
 

@@ -14,7 +14,6 @@ Rules
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from os.path import commonprefix
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
@@ -52,6 +51,7 @@ from harness.record.log_lines import LogLine, Printed
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.systems.loading.declared import groups
 from harness.text.lists import joined
+from harness.text.prefixes import shared_length
 from harness.text.times import instant
 
 NAME = "agreement"
@@ -320,7 +320,7 @@ def _key_names_its_node(steps: list[Printed], pattern: str) -> bool:
 
 def contrasted(one: str, other: str, limit: int) -> tuple[str, str]:
     """Shorten two values so that their first difference stays visible."""
-    shared = len(commonprefix([one, other]))  # noqa: RUF071 (they are no paths)
+    shared = shared_length(one, other)
     if shared >= limit:
         begin = shared - limit // 2
         one = f"…{one[begin:]}"

@@ -20,11 +20,11 @@ class Transfer(NamedTuple):
 
 
 def plus(first: Amounts, second: Amounts) -> Amounts:
-    return tuple(map(add, first, second))
+    return tuple(map(add, first, second, strict=False))
 
 
 def minus(first: Amounts, second: Amounts) -> Amounts:
-    return tuple(map(sub, first, second))
+    return tuple(map(sub, first, second, strict=False))
 
 
 def negated(amounts: Amounts) -> Amounts:

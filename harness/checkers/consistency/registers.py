@@ -5,8 +5,6 @@ A write with an unknown outcome counts only if it is the source of a read. Reads
 *positions* in the list of operations. ``register_orders.py`` has the levels that depend on the order within sessions.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator
 from itertools import accumulate, chain, islice

@@ -4,8 +4,6 @@ Unlike a recorded run, a file does not say what its notation means. So the model
 history is checked again under more lenient interpretations before it fails.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace

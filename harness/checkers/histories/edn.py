@@ -105,7 +105,7 @@ def _parse_number(token: str) -> Any:
             ratio = Fraction(token)
             return ratio.numerator if ratio.denominator == 1 else ratio
         return float(token.rstrip("M"))
-    except (ValueError, ZeroDivisionError):
+    except ValueError, ZeroDivisionError:
         return token
 
 
@@ -178,7 +178,7 @@ def read_value(text: str) -> Any:
     tokens = TOKEN.findall(text)
     try:
         value, end = parse(tokens, 0)
-    except (ParseError, Incomplete):
+    except ParseError, Incomplete:
         return text
     return value if end == len(tokens) else text
 
@@ -267,5 +267,5 @@ def maps_on_line(text: str) -> list[dict[Any, Any]] | None:
         return None
     try:
         return [form for _, form in _maps(tokens)]
-    except (Incomplete, ParseError):
+    except Incomplete, ParseError:
         return None

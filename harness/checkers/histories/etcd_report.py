@@ -79,7 +79,7 @@ def joint_blocks(files: Iterable[tuple[Path | str, BinaryIO]], task: ReadTask) -
     yield from in_blocks(events)
 
 
-def _events(translator: "_Translator", row: Record, line: int, position: int) -> Iterator[Event]:
+def _events(translator: _Translator, row: Record, line: int, position: int) -> Iterator[Event]:
     output = row.get("Output") or {}
     indeterminate = is_indeterminate(output)
     client = row.get("ClientId", row.get("ClientID", position))

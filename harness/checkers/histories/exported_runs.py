@@ -52,7 +52,7 @@ def read_export(part: Part) -> Export | None:
         with part.open() as file:
             events = [decode(line) for line in file if line.strip()]
         rows = _rows(events)
-    except (msgspec.DecodeError, ValueError, TypeError, KeyError, AttributeError):
+    except msgspec.DecodeError, ValueError, TypeError, KeyError, AttributeError:
         return None
     calls, problems = pair(rows)
     if problems:

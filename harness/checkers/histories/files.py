@@ -7,8 +7,6 @@ It takes the first of three routes that applies:
 3. Any other file is read whole (``reader``) and then checked (``checking``).
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 from contextlib import suppress

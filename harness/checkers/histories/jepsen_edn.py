@@ -111,7 +111,7 @@ def _nested_operations(form: dict[Any, Any]) -> list[dict[Any, Any]] | None:
             return []
         try:
             maps = [dict(item) for item in value]  # frozen maps are tuples of pairs
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             continue
         if maps and all(":type" in fields or "type" in fields for fields in maps):
             return maps

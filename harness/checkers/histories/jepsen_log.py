@@ -98,7 +98,7 @@ def _events(file: BinaryIO, task: ReadTask) -> Iterator[Event]:
                 continue
             try:
                 value, end = parse(tokens, 0) if tokens else (None, 0)
-            except (ParseError, Incomplete):
+            except ParseError, Incomplete:
                 task.skip_if_last_line(raw, number, f"cannot read the value {rest[:200]!r}")
                 continue
             error = type_ == "fail" and end < len(tokens) and tokens[end] != _HINT

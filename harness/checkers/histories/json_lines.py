@@ -100,7 +100,7 @@ def _objects_on_lines(head: bytes) -> list[dict[str, Any]]:
     for line in filter(bytes.strip, head.splitlines()):
         try:
             row = msgspec.json.decode(line)
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except msgspec.DecodeError, UnicodeDecodeError:
             if not rows:
                 return []
             continue  # reported later, with its line number
@@ -143,7 +143,7 @@ def _decoded(chunk: bytes, decoder: msgspec.json.Decoder[Any]) -> list[Event]:
     """Decode a chunk of whole lines into events. Returns an empty list if any line fails to decode."""
     try:
         return decoder.decode_lines(chunk)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return []
 
 

@@ -40,7 +40,7 @@ def check_registers(stream: Stream, init: Any, *, guessed: bool) -> CheckResult 
         return None  # the whole file fits in the sample for format detection, so the general path is fast enough
     try:
         return _check(stream, init, guessed)
-    except (Unsupported, TypeError, ValueError, OverflowError):
+    except Unsupported, TypeError, ValueError, OverflowError:
         return None  # also if a process or time is not a 64-bit integer; the general path reports real errors
 
 

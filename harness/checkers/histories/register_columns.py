@@ -53,7 +53,7 @@ class OperationColumns(NamedTuple):
     value: Ints
     """What was written or read."""
 
-    def select(self, rows: Bools) -> "OperationColumns":
+    def select(self, rows: Bools) -> OperationColumns:
         return OperationColumns._make(column[rows] for column in self)
 
 

@@ -158,7 +158,7 @@ def _refuse_known_binary(path: Path | str, head: bytes) -> None:
 def _is_tar(path: Path) -> bool:
     try:
         return tarfile.is_tarfile(path)
-    except (OSError, EOFError, zlib.error, lzma.LZMAError):
+    except OSError, EOFError, zlib.error, lzma.LZMAError:
         return False
 
 

@@ -1,7 +1,6 @@
 """Choose the model for a history: infer it from the operations, look it up by name, or load it from the user's file."""
 
 import copy
-import inspect
 from typing import Any, NoReturn
 
 import msgspec
@@ -17,6 +16,7 @@ from harness.checkers.linearizability.models.semaphore import permits
 from harness.checkers.linearizability.registers import is_transaction
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.specified.model import SpecifiedModel
+from harness.introspection import signature
 from harness.own_files import is_own_file, load_class
 from harness.workloads.specified.loading import load_description
 from harness.workloads.specified.workload import SPECIFICATION_ATTRIBUTE
@@ -195,7 +195,7 @@ def _create(model: type[Model] | Model, init: Any) -> Model:
         return copy.copy(model)
     arguments = () if init is None else (init,)
     try:
-        inspect.signature(model).bind(*arguments)
+        signature(model).bind(*arguments)
     except TypeError as error:
         advice = "its __init__ gets only the initial value (--init), if there is one"
         raise ValueError(f"the model {model.name} cannot be created: {error}; {advice}") from None

@@ -108,7 +108,7 @@ class _Encoder(msgspec.Struct):
                 self.add_list(ops)
             else:
                 self.add_register(ops)
-        except (_Unsuitable, _Violation):
+        except _Unsuitable, _Violation:
             self.keys.pop()
             del self.rows[first_row:], self.ops[first_row:]
             del self.key_of[first_cluster:], self.initial[first_cluster:], self.values[first_cluster:]

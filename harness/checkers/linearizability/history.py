@@ -11,8 +11,6 @@ length of the list, or ``UNKNOWN``, for an append; and otherwise ``None``. Value
 lists become tuples, and maps become tuples of sorted pairs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import Enum
 from typing import Any, Final

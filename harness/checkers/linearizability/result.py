@@ -1,7 +1,5 @@
 """The result of checking a history with one of the engines."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -72,7 +72,7 @@ class Service(NamedTuple):
     def latency_ns(self, at: float) -> int:
         return quantile(self.latencies_ns, at) if self.latencies_ns else 0
 
-    def shortfall(self, before: "Service", goal: Goal) -> str:
+    def shortfall(self, before: Service, goal: Goal) -> str:
         """Return "throughput" or "latency" if that is worse than the goal allows, or else ""."""
         if self.served_share < goal.throughput_share * before.served_share:
             return "throughput"

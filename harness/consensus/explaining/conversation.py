@@ -30,7 +30,7 @@ class Sent:
     content: Content
     send: Message
     shares_send: bool
-    deliveries: list["Delivery"] = field(default_factory=list)
+    deliveries: list[Delivery] = field(default_factory=list)
     """More than one if the network has duplicated it, or if it is a multicast."""
     last_hop: Message | None = None
     """The send with which a router has passed it on."""

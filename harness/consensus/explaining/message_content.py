@@ -107,7 +107,7 @@ class Content:
     def _has_text(self, text: str) -> bool:
         return f" {' '.join(words_of(text))} " in self._text
 
-    def repeats(self, other: "Content") -> bool:
+    def repeats(self, other: Content) -> bool:
         """Whether it is the other message again, perhaps without an envelope that names the receiver."""
         if self is other or (self._data and self.values is None and self._data in other._data):
             return True

@@ -33,7 +33,7 @@ class Calls:
         response = connection.by_turn(request)
         return response if response and abs(response.time_ns - step_ns) <= REACTION_NS else None
 
-    def _connection_of(self, request: Delivery) -> "_Connection":
+    def _connection_of(self, request: Delivery) -> _Connection:
         agent = request.receiver
         number = request.message.send.connection
         if not number:

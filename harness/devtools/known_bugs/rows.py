@@ -4,8 +4,6 @@ A row names the system, its settings, the workload and the load.
 It never names faults or their times: the default strategy must find those.
 """
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 from typing import Literal

@@ -95,7 +95,7 @@ class Replayer:
         try:
             validate(plan)
             attempt = RecordedRunner(self.backend).attempt(plan, None)
-        except (PlanError, UserError, HarnessFault):
+        except PlanError, UserError, HarnessFault:
             return None
         if same := attempt.showing(subject.symptom):
             return same.time_ns <= subject.until_ns + slack_ns or None

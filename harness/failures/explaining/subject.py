@@ -298,7 +298,7 @@ class Subject:
         is_returned = self.answer is not None and older in (_observed_value(self.answer), _expected_value(self.answer))
         return older if is_returned else None
 
-    def following(self, endangered: tuple[str, ...]) -> "Subject":
+    def following(self, endangered: tuple[str, ...]) -> Subject:
         return replace(self, endangered=endangered)
 
     @property

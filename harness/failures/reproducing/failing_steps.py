@@ -52,7 +52,7 @@ def waits_of_failing_run(plan: Plan, target: Path) -> tuple[Wait, ...]:
 def _failed_run(directory: Path) -> Results | None:
     try:
         results = read_results(directory)
-    except (OSError, UserError):
+    except OSError, UserError:
         return None
     return results if results.violations else None
 

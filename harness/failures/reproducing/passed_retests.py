@@ -47,7 +47,7 @@ def earlier_pass(store: Path, plan_file: Path, plan: Plan) -> PlanRetest | None:
     """The retest of that file, if it has passed with everything as it is now. ``plan`` is the one that would run."""
     try:
         passed = msgspec.json.decode(_path(store, plan_file).read_bytes(), type=_Pass)
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return None
     if file_hashes(passed.files) != passed.files or passed.setup != _setup(plan, passed.files):
         return None

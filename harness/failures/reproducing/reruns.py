@@ -94,7 +94,7 @@ def _recurs(runner: Runner, plan: Plan, rule: str) -> bool | None:
     """Whether the failure recurs. None if the rerun ended in an error or failed in another way."""
     try:
         attempt = runner.attempt(plan, None)
-    except (PlanError, UserError, HarnessFault):
+    except PlanError, UserError, HarnessFault:
         return None
     if any(runner.same_failure(rule, violation.rule) for violation in attempt.violations):
         return True

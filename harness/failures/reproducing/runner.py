@@ -4,8 +4,6 @@ Any registered backend is served by ``RecordedRunner``, which records a run and 
 better, such as a simulator that checks in memory, gets its own runner from its plug-in.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path

@@ -5,7 +5,7 @@ import threading
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor
 from pathlib import Path
-from typing import Self, TypeVar
+from typing import Self
 
 from msgspec.structs import replace
 
@@ -22,7 +22,6 @@ from nemesis.plan import Plan
 MAX_REPEATS = 3
 """How often a run is repeated whose worker died, or that was disturbed from outside."""
 WAIT_S = 1.0
-T = TypeVar("T")
 
 
 class Trials:
@@ -78,7 +77,7 @@ class Trials:
         for _ in range(MAX_REPEATS):
             try:
                 return result()
-            except (WorkerDied, Disturbed):
+            except WorkerDied, Disturbed:
                 (result,) = self._start([plan])
         return result()
 
@@ -86,7 +85,7 @@ class Trials:
         calls = [functools.partial(_remote_attempt, self._runner, self._tactics, plan, code_hash()) for plan in plans]
         return [functools.partial(self._fetched, result) for result in self._in_workers(calls)]
 
-    def _in_workers(self, calls: Sequence[Callable[[], T]]) -> Sequence[Callable[[], T]]:
+    def _in_workers[T](self, calls: Sequence[Callable[[], T]]) -> Sequence[Callable[[], T]]:
         """Run all calls in the pool. Returns a function for each, which returns its result or raises its error."""
         for index, call in enumerate(calls):
             self._pool.submit(index, call)

@@ -29,14 +29,14 @@ class Branch:
     """Whether the condition is just one call, perhaps negated."""
     outcome: bool = False
     is_returned: bool = False
-    inner: "Branch | None" = None
+    inner: Branch | None = None
     """The last branch in the functions that the condition called."""
     is_in_gate: bool = False
     """Whether the send barrier or its hooks have evaluated it, for a message that was already made."""
     gives_up: bool = False
     """Whether it led straight to a bare ``return``, a ``break`` or a ``continue``."""
 
-    def chain(self) -> list["Branch"]:
+    def chain(self) -> list[Branch]:
         """This branch and the inner ones, down to the one that says most: a mere call leaves that to the callee."""
         inner = self.inner
         if inner is None or not self.only_calls:

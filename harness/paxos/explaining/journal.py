@@ -31,11 +31,11 @@ class Turn:
     subject: Any = None
     """The message, or the name of the timer."""
     source: int = -1
-    actions: list["Action"] = field(default_factory=list)
+    actions: list[Action] = field(default_factory=list)
     path: Path | None = None
     """Only if the replay was asked to follow this turn."""
 
-    def sends(self) -> list["Action"]:
+    def sends(self) -> list[Action]:
         return [action for action in self.actions if action.kind == "send"]
 
 

@@ -22,7 +22,7 @@ def _functions_in(text: str) -> list[tuple[str, Function]]:
     """With their qualified names, and without their docstrings."""
     try:
         functions = list(_nested(ast.parse(text), prefix=""))
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return []  # importing the module reports the error
     for _, function in functions:
         function.body = [statement for statement in function.body if not is_docstring(statement)]

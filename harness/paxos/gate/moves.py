@@ -58,5 +58,5 @@ def _defined_name(statement: ast.stmt) -> str:
 def _top_level(text: str) -> list[ast.stmt]:
     try:
         return ast.parse(text).body
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return []  # importing the module reports the error

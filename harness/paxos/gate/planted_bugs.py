@@ -50,7 +50,7 @@ def easiest_bugs(matrix: Path) -> Iterator[FindBug]:
     """For each rule, the planted bug that has broken it soonest. The cheapest come first."""
     try:
         rows = msgspec.json.decode(matrix.read_bytes(), type=_Matrix).rows
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return
     candidates = sorted(
         (row.schedules_mean * row.trials / kills, row.mutant, rule)

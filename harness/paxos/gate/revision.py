@@ -173,7 +173,7 @@ def run_torture(code: Path, *arguments: str, timeout_s: float = 120) -> dict[str
             command, cwd=code, env=environment_for(code), capture_output=True, timeout=timeout_s, check=False
         )
         printed: dict[str, Any] = json.loads(done.stdout)
-    except (subprocess.TimeoutExpired, ValueError):
+    except subprocess.TimeoutExpired, ValueError:
         return {}
     return printed
 

@@ -7,7 +7,7 @@ from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 from itertools import islice
 from pathlib import Path
-from typing import NamedTuple, Self, TypeVar
+from typing import NamedTuple, Self
 
 import psutil
 
@@ -16,9 +16,6 @@ from harness.paxos.gate.revision import Revision
 from harness.paxos.meters.requests import AnyCheck, Checked, Failed, Request
 from harness.regression.driver import MAX_STRETCH
 from reports.wording import count
-
-Item = TypeVar("Item")
-Result = TypeVar("Result")
 
 WAITING_RUNS_PER_JOB = 3
 """Runs in real time mostly wait, so a job makes several at once. Each is charged that part of its duration at least."""
@@ -133,7 +130,9 @@ class Session:
         detail = f"{count(self.runs, 'run')}, {activity}"
         self.listener.work_progress(Work("gate", self.finished_stages, self.stages, "stages", detail, is_even=False))
 
-    def each(self, work: Callable[[Item], Result], items: Iterable[Item], stage: str) -> Iterator[tuple[Item, Result]]:
+    def each[Item, Result](
+        self, work: Callable[[Item], Result], items: Iterable[Item], stage: str
+    ) -> Iterator[tuple[Item, Result]]:
         """Work on ``jobs`` items at a time. An item is taken only when a worker is free, so it can depend on results."""
         waiting = iter(items)
         running: dict[Future[Result], Item] = {}
@@ -147,11 +146,11 @@ class Session:
             for future in done:
                 yield running.pop(future), future.result()
 
-    def in_order(self, work: Callable[[Item], Result], items: Sequence[Item], stage: str) -> list[Result]:
+    def in_order[Item, Result](self, work: Callable[[Item], Result], items: Sequence[Item], stage: str) -> list[Result]:
         results = dict(self.each(work, items, stage))
         return [results[item] for item in items]
 
-    def until(self, share: float, items: Iterable[Item], at_least: int = 0) -> Iterator[Item]:
+    def until[Item](self, share: float, items: Iterable[Item], at_least: int = 0) -> Iterator[Item]:
         """The items, until that share of the budget is spent."""
         waiting = iter(items)
         yield from islice(waiting, at_least)

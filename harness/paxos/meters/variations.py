@@ -5,15 +5,12 @@ No disk is damaged and no clock is wrong beyond what the plan had, because the p
 """
 
 from random import Random
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
 from nemesis.plan import Plan, members
-
-if TYPE_CHECKING:
-    from nemesis.faults import Fault
-    from nemesis.plan.clockless_steps import Step
+lazy from nemesis.faults import Fault
+lazy from nemesis.plan.clockless_steps import Step
 
 MAX_CHANGES = 3
 MAX_STEPS = 80
@@ -34,7 +31,7 @@ def varied(plan: Plan, seed: int) -> Plan:
     return plan
 
 
-def _varied_steps(plan: Plan, random: Random) -> "tuple[Step, ...]":
+def _varied_steps(plan: Plan, random: Random) -> tuple[Step, ...]:
     steps = list(plan.steps)
     names = [name for name, _ in members(plan.cluster)]
     exchanges = [step for step in steps if step.do in _EXCHANGES]
@@ -49,7 +46,7 @@ def _varied_steps(plan: Plan, random: Random) -> "tuple[Step, ...]":
     return tuple(steps)
 
 
-def _edited(step: "Step", names: list[str], random: Random) -> "Step":
+def _edited(step: Step, names: list[str], random: Random) -> Step:
     step = replace(step, seed=random.randrange(1 << 30))
     if step.do not in _EXCHANGES:
         return step
@@ -60,7 +57,7 @@ def _edited(step: "Step", names: list[str], random: Random) -> "Step":
     return step
 
 
-def _varied_faults(plan: Plan, random: Random) -> "tuple[Fault, ...]":
+def _varied_faults(plan: Plan, random: Random) -> tuple[Fault, ...]:
     """Move one fault's start or its end, by up to an election timeout."""
     faults = list(plan.faults)
     index = random.randrange(len(faults))

@@ -121,7 +121,7 @@ def _body_of(function: Any) -> list[ast.stmt]:
         return []
     try:
         method = ast.parse(textwrap.dedent(inspect.getsource(function))).body[0]
-    except (OSError, SyntaxError):
+    except OSError, SyntaxError:
         return []
     if not isinstance(method, ast.FunctionDef) or method.decorator_list:
         return []

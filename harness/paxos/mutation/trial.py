@@ -259,7 +259,7 @@ def client_view(plan: Plan, parts: Parts) -> str:
             outcomes = [check(history, model, steps=200_000) for history, model in histories_of(calls.values())]
     except HarnessFault:
         raise
-    except (Exception, SystemExit, Hang):
+    except Exception, SystemExit, Hang:
         return ""
     for one in outcomes:
         if one.legal is False:

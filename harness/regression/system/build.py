@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property, partial
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
@@ -29,8 +29,6 @@ from harness.regression.system.tally import Tally, Violated
 from harness.runs.system_plan import PlanOptions, base_plan
 from harness.temporary import TemporaryDirectory
 
-Item = TypeVar("Item")
-Result = TypeVar("Result")
 BASE_SHARE = 0.25
 """The base is searched only to count its situations, for at most this share of the budget."""
 BASE_SHARE_FOR_DISPLAY = 0.1
@@ -78,7 +76,7 @@ class Build:
         (plan,) = self._explaining_errors(self.workers.begin(base_plan, [self.asked]))
         self._bench = Bench(self.provenance, self.asked, plan, Preparation())
 
-    def _explaining_errors(self, finish: Callable[[], Result]) -> Result:
+    def _explaining_errors[Result](self, finish: Callable[[], Result]) -> Result:
         try:
             return finish()
         except UserError as error:
@@ -103,7 +101,9 @@ class Build:
         (names,) = self.workers.map(scenarios_with_faults, [self.bench])
         return names
 
-    def _begin(self, measure: Callable[[Bench, Item], Result], items: Sequence[Item]) -> Callable[[], list[Result]]:
+    def _begin[Item, Result](
+        self, measure: Callable[[Bench, Item], Result], items: Sequence[Item]
+    ) -> Callable[[], list[Result]]:
         """Every measurement goes through here."""
         finish = self.workers.begin(partial(_tallied, measure, self.bench), items)
 
@@ -181,7 +181,9 @@ def _measure_without_verdict(bench: Bench, scenario_and_seed: tuple[str, int]) -
     return measure_costs(bench._replace(store=None), scenario_and_seed)
 
 
-def _tallied(measure: Callable[[Bench, Item], Result], bench: Bench, item: Item) -> tuple[Result | Exception, Tally]:
+def _tallied[Item, Result](
+    measure: Callable[[Bench, Item], Result], bench: Bench, item: Item
+) -> tuple[Result | Exception, Tally]:
     """Runs in a worker. An error is returned, so that it cannot hide the violation of another call."""
     tally = Tally()
     try:

@@ -42,7 +42,7 @@ class FaultLimits(msgspec.Struct, frozen=True):
     most_restarted: int = MAX_NODES
     """In the scenario `cluster restart`."""
 
-    def shared_with(self, other: "FaultLimits") -> "FaultLimits":
+    def shared_with(self, other: FaultLimits) -> FaultLimits:
         excluded = tuple(sorted({*self.excluded, *other.excluded}))
         return FaultLimits(excluded, min(self.most_restarted, other.most_restarted))
 

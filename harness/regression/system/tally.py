@@ -20,6 +20,6 @@ class Tally:
     known: Counter[str] = field(default_factory=Counter)
     """The name of a known finding -> how many runs failed with it."""
 
-    def add(self, other: "Tally") -> None:
+    def add(self, other: Tally) -> None:
         self.runs += other.runs
         self.known.update(other.known)

@@ -6,7 +6,7 @@ So the clients read back, write, compare the replicas, cut the power, and read a
 import pickle
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from msgspec.structs import replace
 
@@ -34,9 +34,7 @@ from nemesis.backend_interface import Evidence
 from nemesis.plan import MILLISECOND, Plan
 from nemesis.scheduling.chained_scheduler import ChainedScheduler
 from nemesis.tolerance.damaged_nodes import minority_of
-
-if TYPE_CHECKING:  # the backend can be imported only on Linux
-    from harness.backends.virtual.backend import VirtualBackend
+lazy from harness.backends.virtual.backend import VirtualBackend  # the backend can be imported only on Linux
 
 CHECKS = [
     *entries((lost_writes, consistency, eventually)),

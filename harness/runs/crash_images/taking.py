@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple, cast
+from typing import NamedTuple, cast
 
 import msgspec
 from msgspec.structs import replace
@@ -24,17 +24,15 @@ from nemesis.strategies.storm.table.situations import FIRST_START
 from nemesis.tolerance.damaged_nodes import may_reorder
 from nemesis.triggers import ENDED, FAULT
 from nemesis.triggers.single_call import FILE_WAYS
-
-if TYPE_CHECKING:  # the backend can be imported only on Linux
-    from harness.backends.virtual.backend import VirtualBackend
-    from harness.backends.virtual.nodes import SavedNode
+lazy from harness.backends.virtual.backend import VirtualBackend  # the backend can be imported only on Linux
+lazy from harness.backends.virtual.nodes import SavedNode
 
 LOAD = "load"
 
 
 class Image(NamedTuple):
     disks: tuple[DiskImage, ...]
-    nodes: list["SavedNode"]
+    nodes: list[SavedNode]
     past: Past
 
 

@@ -35,7 +35,7 @@ def check_in_other_process(name: str, description: Description, examples: Exampl
             check=True,
         )
         again = msgspec.json.decode(done.stdout, type=list[str])
-    except (subprocess.SubprocessError, msgspec.DecodeError):
+    except subprocess.SubprocessError, msgspec.DecodeError:
         return f"{description.name} could not be run in a second process, to see whether it is deterministic"
     if difference := first_difference(description, calls, again):
         advice = "Return the set itself, sort it, or let the service choose an item with self.any_of(...)"

@@ -1,7 +1,5 @@
 """antietcd: a small store in JavaScript that speaks a part of etcd's HTTP protocol."""
 
-from __future__ import annotations
-
 from typing import Any, ClassVar
 
 from harness.systems.bundled import etcd

@@ -1,7 +1,5 @@
 """beanstalkd: a work queue in C, one server. A job is dequeued by reserving and then deleting it."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from harness.systems.bundled.tcp_client import TcpClient

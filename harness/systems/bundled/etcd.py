@@ -1,7 +1,5 @@
 """etcd: a replicated key-value store in Go, accessed through its HTTP gateway."""
 
-from __future__ import annotations
-
 import base64
 import json
 import math

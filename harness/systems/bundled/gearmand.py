@@ -1,7 +1,5 @@
 """gearmand: a job server in C. A client submits background jobs, and a worker takes one and reports it as done."""
 
-from __future__ import annotations
-
 import struct
 from typing import ClassVar
 

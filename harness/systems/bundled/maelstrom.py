@@ -228,7 +228,7 @@ class Transactions(Client):
     def txn(self, steps: list[list[Any]]) -> list[list[Any]]:
         request = [[f, key_number(key), None if f == "r" else number(value)] for f, key, value in steps]
         done = self._request("txn", "txn", txn=request)
-        if len(done) != len(request) or not all(map(_answers_step, done, request)):
+        if len(done) != len(request) or not all(map(_answers_step, done, request, strict=False)):
             raise BadAnswer("the steps of the reply differ from those of the request")
         return [
             [f, key, self._read_result(answer[2]) if f == "r" else value]

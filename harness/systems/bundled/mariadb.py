@@ -1,7 +1,5 @@
 """MariaDB: one server, accessed through PyMySQL. A counter is read and then written back in one transaction."""
 
-from __future__ import annotations
-
 from typing import Any, ClassVar
 
 from harness.systems.system import Cluster, Node, System

@@ -1,7 +1,5 @@
 """memcached: a cache in C, one server. It keeps everything in memory and promises no durability."""
 
-from __future__ import annotations
-
 from harness.systems.bundled.tcp_client import TcpClient
 from harness.systems.system import Cluster, Node, System
 

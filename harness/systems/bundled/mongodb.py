@@ -33,7 +33,7 @@ class MongoDB(System):
     def leader(self, cluster):
         return [node.name for node in cluster.nodes if self._watcher.primary == (node.address, 27017)]
 
-    def connect_cluster(self, cluster) -> "Client":
+    def connect_cluster(self, cluster) -> Client:
         return Client(driver(cluster.nodes, replicaSet="rs", retryWrites=False, **CONCERNS[self.setting("concern")]))
 
 

@@ -3,8 +3,6 @@
 A register is a retained message; a write waits for its acknowledgement.
 """
 
-from __future__ import annotations
-
 import threading
 from typing import Any, ClassVar
 

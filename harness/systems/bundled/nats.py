@@ -3,8 +3,6 @@
 A log is a subject of a second stream, and is read through a pull consumer.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import secrets

@@ -1,7 +1,5 @@
 """ovsdb-server, the database of Open vSwitch, as a Raft cluster. Only a read that also writes is linearizable."""
 
-from __future__ import annotations
-
 import json
 import socket
 import zlib

@@ -11,8 +11,6 @@ A client sends one JSON line for each operation:
 * [instance, null] reads what this node has learned.
 """
 
-from __future__ import annotations
-
 import ctypes
 import io
 import json

@@ -38,7 +38,7 @@ def _has_methods_as_commands(machine: type[StateMachine]) -> bool:
 class _MachineAsWorkload:
     """A state machine is its own specification, unless the system has its own client."""
 
-    def __get__(self, system: object, class_: "type[PaxosServer]") -> str | type:
+    def __get__(self, system: object, class_: type[PaxosServer]) -> str | type:
         is_specification = _has_methods_as_commands(class_.machine) and class_.connect is PaxosServer.connect
         return class_.machine if is_specification else ""
 
@@ -83,7 +83,7 @@ class PaxosServer(System):
     def environment(self, node: Node, cluster: Cluster) -> dict[str, str]:
         return {"PAXOS_SECRET": SECRET}
 
-    def connect(self, node: Node, cluster: Cluster) -> "Client":
+    def connect(self, node: Node, cluster: Cluster) -> Client:
         planned_s = self._planned_load.operation_timeout_s or self.operation_timeout_s
         timeout_s = max(TIMEOUT_S, planned_s - EARLIER_S)
         if _sends_commands(self):

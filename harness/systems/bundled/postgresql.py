@@ -1,7 +1,5 @@
 """PostgreSQL: the first node is the primary, the others are hot standbys that stream from it. Clients use psycopg."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any, ClassVar
 

@@ -1,7 +1,5 @@
 """pyraft: Raft in Python, with the Redis protocol."""
 
-from __future__ import annotations
-
 import json
 import sys
 from contextlib import closing

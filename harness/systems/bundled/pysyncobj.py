@@ -4,8 +4,6 @@ Reads go through the log like writes. The journal and snapshots are stored on di
 ``--system "pysyncobj --memory"`` disables that.
 """
 
-from __future__ import annotations
-
 import json
 import socketserver
 import sys

@@ -3,8 +3,6 @@
 Publishing waits for the broker's confirmation, and consuming acknowledges at once.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 from typing import Any, ClassVar

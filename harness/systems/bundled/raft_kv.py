@@ -1,7 +1,5 @@
 """The example Raft server, ``harness/examples/raft_kv.py``: torture run --system "raft_kv --bug NAME"."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import closing, suppress
 from pathlib import Path

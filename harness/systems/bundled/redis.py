@@ -1,7 +1,5 @@
 """Redis: one master and its replicas, with a Sentinel on every node that promotes a replica when the master is gone."""
 
-from __future__ import annotations
-
 import secrets
 from contextlib import closing, suppress
 from typing import Any, ClassVar

@@ -3,8 +3,6 @@
 Clients use its Python package.
 """
 
-from __future__ import annotations
-
 from typing import Any, ClassVar
 
 from harness.systems.system import Cluster, Node, System

@@ -1,7 +1,5 @@
 """ZooKeeper: a replicated tree of small values in Java, accessed through kazoo."""
 
-from __future__ import annotations
-
 import re
 import socket
 from contextlib import suppress
@@ -162,7 +160,7 @@ class Client:
                 else:
                     self._zoo.set(f"/{key}", new.encode(), version)
                 return True, None
-            except (BadVersionError, NodeExistsError):
+            except BadVersionError, NodeExistsError:
                 continue
 
     def vread(self, key: str) -> tuple[int, str] | None:

@@ -3,7 +3,6 @@
 Values are compared by their ``repr``, because two variables that are equal today may differ in a later run.
 """
 
-import os
 import re
 from collections.abc import Sequence
 from itertools import takewhile
@@ -14,6 +13,7 @@ from msgspec.structs import replace
 from harness.systems.from_compose.translation import Translation
 from harness.systems.image import Image
 from harness.systems.service import EXTENDED_FIELDS, REPLACED_FIELDS, Service
+from harness.text.prefixes import common_prefix
 
 
 class Role(NamedTuple):
@@ -74,7 +74,7 @@ def _role_name(group: list[Translation], taken: set[str]) -> str:
     names = [translation.name for translation in group]
     if len(names) == 1:
         return names[0]
-    common = os.path.commonprefix([_stem(name) for name in names]).rstrip("-_.") or "node"  # noqa: RUF071
+    common = common_prefix(*map(_stem, names)).rstrip("-_.") or "node"
     return common if common not in taken or common in names else names[0]
 
 

@@ -1,7 +1,5 @@
 """Derives a node's root directory, command, environment and user from its image."""
 
-from __future__ import annotations
-
 import os
 import posixpath
 import sys

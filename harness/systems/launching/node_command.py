@@ -55,7 +55,7 @@ class Incarnation(msgspec.Struct, frozen=True):
     preparation: tuple[str, ...] = ()
     """The words before the first process's own command, which run the steps of ``prepare()``. They also work alone."""
 
-    def without_preparation(self) -> "Incarnation":
+    def without_preparation(self) -> Incarnation:
         first, *others = self.processes
         first = replace(first, command=first.command[len(self.preparation) :])
         return replace(self, processes=(first, *others), preparation=())

@@ -11,6 +11,7 @@ from types import CodeType
 from typing import Any
 
 from harness.errors import UserError
+from harness.introspection import signature
 from harness.plugins.registry import base_class_of, plugin_of
 from harness.systems.image import Image
 from harness.systems.loading.used_names import all_names
@@ -187,8 +188,8 @@ def has_hook_signature(class_: type[System], name: str) -> bool:
     """Whether the method ``name`` can be called with the arguments of the hook of that name."""
     own_self = ("self",) if inspect.isfunction(inspect.getattr_static(class_, name)) else ()
     try:
-        inspect.signature(getattr(class_, name)).bind(*own_self, *PARAMETERS[name])
-    except (TypeError, ValueError):
+        signature(getattr(class_, name)).bind(*own_self, *PARAMETERS[name])
+    except TypeError, ValueError:
         return False
     return True
 

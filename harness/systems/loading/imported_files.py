@@ -46,5 +46,5 @@ def _with_packages(base: Path, module: str) -> Iterator[Path]:
 def _nodes(text: str) -> Iterator[ast.AST]:
     try:
         return ast.walk(ast.parse(text))
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return iter(())

@@ -15,7 +15,7 @@ def may_swallow_errors(system: System, text: str | None) -> bool:
         return True
     try:
         trees = [ast.parse(source) for source in (text, *imported_files(text, folder_of(system)).values())]
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return True
     nodes = [node for tree in trees for node in ast.walk(tree)]
     retries = {handler for node in nodes for handler in _retrying_handlers(node)}

@@ -72,7 +72,7 @@ def _output(command: tuple[str, ...], path: str) -> str:
     environment = os.environ | {"PATH": path}
     try:
         done = subprocess.run(command, env=environment, input=b"", capture_output=True, timeout=VERSION_TIMEOUT_S)
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return ""
     return (done.stdout or done.stderr).decode(errors="replace").strip()
 

@@ -45,7 +45,7 @@ def matches(expected: Any, actual: Any) -> bool:
     is_record = hasattr(expected, "_fields") and isinstance(actual, dict)
     if isinstance(expected, (*SEQUENCES, Iterator)) and not is_record:
         items = list(expected)
-        return isinstance(actual, list) and len(actual) == len(items) and all(map(matches, items, actual))
+        return isinstance(actual, list) and len(actual) == len(items) and all(map(matches, items, actual, strict=False))
     reduced = plain(expected)
     if type(reduced) is dict or isinstance(actual, dict):
         return type(reduced) in (dict, list) and matches(fields_of(expected), actual)
@@ -57,7 +57,7 @@ def _matches_scalar(expected: Any, actual: Any) -> bool:
         if isinstance(actual, str):
             return _matches_text(expected, actual)
         return type(actual) in (int, float) and _matches_number(expected, actual)
-    except (ValueError, ArithmeticError, msgspec.ValidationError):  # it spells no value of that type
+    except ValueError, ArithmeticError, msgspec.ValidationError:  # it spells no value of that type
         return False
 
 
@@ -113,7 +113,7 @@ def _unquoted(key: Any) -> Any:
     """The number, boolean or None that JSON writes as this key."""
     try:
         return json.loads(key)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return key
 
 

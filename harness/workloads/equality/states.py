@@ -45,7 +45,7 @@ class Fingerprinter:
         return self._content(state)
 
     def _content(self, value: Any) -> Hashable:
-        type_ = type(value)
+        type_: type = type(value)
         if type_ in _EXACT:
             exact: Hashable = value
             return exact

@@ -6,12 +6,9 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import update_wrapper
 from types import FunctionType
-from typing import Any, ClassVar, Final, Protocol, TypeVar, overload
+from typing import Any, ClassVar, Final, Protocol, overload
 
 from harness.workloads.specified.timers import Timer, duration_bounds_ns
-
-Function = TypeVar("Function", bound=Callable[..., Any])
-Option = TypeVar("Option")
 
 OPERATION_MARK = "_torture_operation"
 INVARIANT_MARK = "_torture_invariant"
@@ -41,7 +38,7 @@ class Specification:
         """The id that the service chooses here: a string or an integer that it has never issued before."""
         return self._choices().new_id()
 
-    def any_of(self, options: Iterable[Option]) -> Option:
+    def any_of[Option](self, options: Iterable[Option]) -> Option:
         """The option that the service chooses here. Each of them is correct."""
         chosen: Option = self._choices().any_of(list(options))
         return chosen
@@ -129,9 +126,9 @@ def key(*values: Any) -> Key:
 
 
 @overload
-def operation(function: Function, /) -> Function: ...
+def operation[Function: Callable[..., Any]](function: Function, /) -> Function: ...
 @overload
-def operation(**sources: Any) -> Callable[[Function], Function]: ...
+def operation[Function: Callable[..., Any]](**sources: Any) -> Callable[[Function], Function]: ...
 def operation(function: Any = None, /, **sources: Any) -> Any:
     """Mark a method as an operation. The client needs a method with the same name and parameters.
 
@@ -161,7 +158,7 @@ def _copy_of(function: FunctionType) -> FunctionType:
     return copy
 
 
-def invariant(function: Function) -> Function:
+def invariant[Function: Callable[..., Any]](function: Function) -> Function:
     """Mark a method as a rule that must always hold. It fails an ``assert``, or returns False, if the rule is broken.
 
     With only ``self``, it checks the state after an operation. With a second parameter, it checks the history of one key.

@@ -5,6 +5,7 @@ import inspect
 import math
 import traceback
 import typing
+from annotationlib import ForwardRef
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from enum import Enum
@@ -16,6 +17,7 @@ from typing import Any
 import msgspec
 
 from harness.errors import UserError
+from harness.introspection import loads_constant, signature
 from harness.workloads.specified.declarations import INVARIANT_MARK, OPERATION_MARK, Earlier, Key, Specification, Unique
 from nemesis.suggest import did_you_mean
 
@@ -206,7 +208,7 @@ def assemble(class_: type, operations: list[Operation], create: Callable[[], Any
 
 
 def _parameter_count(function: Callable[..., Any]) -> int:
-    return len(inspect.signature(function).parameters)
+    return len(signature(function).parameters)
 
 
 def read_operation(name: str, function: Callable[..., Any], keywords: dict[str, Any]) -> Operation:
@@ -216,7 +218,7 @@ def read_operation(name: str, function: Callable[..., Any], keywords: dict[str, 
         raise UserError(f"{place} must be a plain method that returns its result; only the client may be async")
     if name == "close":
         raise UserError(f"{place}: the harness calls a client's close() to disconnect; rename the operation")
-    declared = list(inspect.signature(function).parameters.values())
+    declared = list(signature(function).parameters.values())
     if not declared or declared[0].name in keywords:
         raise UserError(f"{place} lacks the parameter self")
     names = [parameter.name for parameter in declared[1:]]
@@ -271,6 +273,8 @@ def _parameters(
 def _annotation(function: Callable[..., Any], parameter: inspect.Parameter) -> Any:
     """The parameter's type, or None if it has none that can be resolved."""
     annotation = parameter.annotation
+    if isinstance(annotation, ForwardRef):
+        return None
     if isinstance(annotation, str):
         try:
             annotation = eval(annotation, inspect.unwrap(function).__globals__)
@@ -345,9 +349,7 @@ def _returns_value(function: Callable[..., Any]) -> bool:
     """Whether some path returns anything but the constant None."""
     instructions = list(dis.get_instructions(inspect.unwrap(function)))
     for before, instruction in pairwise(instructions):
-        if instruction.opname == "RETURN_CONST" and instruction.argval is not None:
-            return True
-        returns_none = before.opname == "LOAD_CONST" and before.argval is None and not instruction.is_jump_target
+        returns_none = loads_constant(before, None) and not instruction.is_jump_target
         if instruction.opname == "RETURN_VALUE" and not returns_none:
             return True
     return False

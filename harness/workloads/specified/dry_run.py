@@ -118,7 +118,7 @@ def _content(description: Description, instance: Any) -> Hashable:
 def _can_copy(value: Any) -> bool:
     try:
         fingerprint(value)
-    except (TypeError, RecursionError):
+    except TypeError, RecursionError:
         return False
     return True
 

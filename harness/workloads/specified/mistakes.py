@@ -33,7 +33,7 @@ def check_alone(description: Description, examples: Examples) -> list[DryCall]:
         try:
             for call in dry_calls(description, examples, NoChance(description)):
                 calls.append(call)  # noqa: PERF402 (the calls before a crash are needed)
-        except (Crash, TypeError):
+        except Crash, TypeError:
             _check_whole_results(description, calls)  # a dict in the place of an id is the likelier cause
             raise
         shared = changed_outside()

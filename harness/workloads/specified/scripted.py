@@ -56,6 +56,6 @@ def _part_of(results: Mapping[str, Any], reference: Reference) -> Any:
             return MISSING
         try:
             part = part[step]  # type: ignore[index]
-        except (LookupError, TypeError):
+        except LookupError, TypeError:
             return MISSING
     return MISSING if part is None or part is False else part

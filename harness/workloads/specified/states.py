@@ -32,7 +32,7 @@ class Copier:
         if self._is_plain:
             try:
                 return pickle.dumps(instance, pickle.HIGHEST_PROTOCOL)
-            except (TypeError, AttributeError, pickle.PicklingError, RecursionError):
+            except TypeError, AttributeError, pickle.PicklingError, RecursionError:
                 self._is_plain = False
         file = io.BytesIO()
         try:

@@ -95,5 +95,5 @@ def _sizes(kind: Any) -> dict[str, Any]:
 def _build(class_: Any, fields: dict[str, Any]) -> Any:
     try:
         return class_(**init_arguments(class_, fields))
-    except (ValueError, AssertionError):  # the class checks its fields
+    except ValueError, AssertionError:  # the class checks its fields
         reject()

@@ -6,7 +6,6 @@ compared, so ``plain`` reduces it to what a JSON interface would return.
 
 import dataclasses
 import importlib
-import inspect
 import math
 import sys
 from collections import deque
@@ -21,6 +20,7 @@ from uuid import UUID
 
 import msgspec
 
+from harness.introspection import signature
 from harness.trust import admit
 from harness.workloads.specified.declarations import ANY
 
@@ -46,7 +46,7 @@ _AS_TEXT: dict[str, tuple[type, Callable[[Any], str], Callable[[str], Any]]] = {
         lambda text: timedelta(microseconds=int(text)),
     ),
 }
-_signature = lru_cache(inspect.signature)
+_signature = lru_cache(signature)
 _COLLECTIONS: dict[str, type] = {"<tuple>": tuple, "<set>": set, "<frozenset>": frozenset}
 
 
@@ -166,7 +166,7 @@ def as_annotated(value: Any, annotation: Any) -> Any:
         return value
     try:
         return msgspec.convert(value, annotation, strict=False)
-    except (msgspec.ValidationError, TypeError):
+    except msgspec.ValidationError, TypeError:
         return value
 
 

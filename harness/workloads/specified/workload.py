@@ -5,6 +5,7 @@ from decimal import Decimal
 from functools import cache, cached_property, partial
 from typing import Any, ClassVar
 
+from harness.introspection import signature
 from harness.workloads.answers import UnreadableAnswer
 from harness.workloads.specified.calls import operation_name, recorded_name
 from harness.workloads.specified.decimals import number_types, recorded_decimal
@@ -167,7 +168,7 @@ def _takes_names(function: Any, names: tuple[str, ...]) -> bool:
     """Whether the client's method has parameters of these names. Their order then need not be the specification's."""
     if not inspect.isfunction(function):
         return False
-    parameters = inspect.signature(function).parameters
+    parameters = signature(function).parameters
     return all(name in parameters and parameters[name].kind is not inspect.Parameter.POSITIONAL_ONLY for name in names)
 
 

@@ -117,7 +117,7 @@ class Chain(NamedTuple):
         after_choice = sum(pair in _AFTER_CHOICE for pair in pairwise(points))
         return len(points) + IDLE_STOP_SIZE * (without_vote + after_choice)
 
-    def with_stop(self, position: int, stop: Stop) -> "Chain":
+    def with_stop(self, position: int, stop: Stop) -> Chain:
         return self._replace(stops=(*self.stops[:position], stop, *self.stops[position + 1 :]))
 
 

@@ -7,7 +7,7 @@ combinations occur, and each meets each family of chains.
 import math
 from collections.abc import Sequence
 from enum import Enum
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -17,8 +17,6 @@ from nemesis.plan import SECOND
 from nemesis.strategies.consensus.program import Program
 from nemesis.strategies.consensus.time_scale import TimeScale
 from nemesis.strategies.explored import DENSE_FAULTS, LAGS, Progress, skips_after
-
-T = TypeVar("T")
 
 LIGHT = (0.6, 1.0)
 HEAVY = (1.6, 2.0)
@@ -131,7 +129,7 @@ def circumstances_of(program: Program, seed: int, *, is_first: bool = False) -> 
     if is_first and program.can_take_agents_away:
         return Circumstances()
 
-    def in_turn(choices: Sequence[T]) -> T:
+    def in_turn[T](choices: Sequence[T]) -> T:
         return choices[seed % len(choices)]
 
     links = in_turn(_LINKS)

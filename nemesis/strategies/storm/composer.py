@@ -10,6 +10,7 @@ only through their *traits* (``parts.py``).
 
 from collections.abc import Mapping
 from dataclasses import replace
+from typing import Any
 
 from msgspec.structs import replace as replace_fields
 
@@ -18,7 +19,7 @@ from nemesis.strategies.storm.episode import BACKGROUND, LOAD, STIMULUS, STRIKE,
 from nemesis.strategies.storm.follow_ups import FOLLOW_UPS, with_follow_up
 from nemesis.strategies.storm.kinds import ACTION, CRASHES, ERRORS, FAVOURED_KINDS, OUTAGES, STALL
 from nemesis.strategies.storm.memory import EFFECTIVE
-from nemesis.strategies.storm.parts import AnyPart, Trait, class_of
+from nemesis.strategies.storm.parts import Part, Trait, class_of
 from nemesis.strategies.storm.scenario import Stimulus
 from nemesis.strategies.storm.scene import Scene
 from nemesis.strategies.storm.script import Script
@@ -65,7 +66,7 @@ class Outline:
         if name:  # "" names the option of having no such part
             self.names.append(name)
 
-    def choose(self, decision: str, parts: Mapping[str, AnyPart]) -> AnyPart:
+    def choose[AnyPart: Part[Any]](self, decision: str, parts: Mapping[str, AnyPart]) -> AnyPart:
         """Choices are counted separately for each set of traits that changes the options."""
         scene = self.scene
         relevant = scene.traits & {trait for part in parts.values() for trait in (*part.suits, *part.unless)}

@@ -2,13 +2,11 @@
 
 import math
 from collections.abc import Sequence
-from typing import TypeVar
 
 from nemesis.draws import Draw, choice
 from nemesis.strategies.storm import tuning
 from nemesis.strategies.storm.tuning import BRIEF, EVENLY, FLASH, Span
 
-T = TypeVar("T")
 MICROSECOND = 1000
 
 
@@ -25,7 +23,7 @@ class Dice:
     def chance(self, probability: float) -> bool:
         return self.draw() < probability
 
-    def pick(self, items: Sequence[T]) -> T:
+    def pick[T](self, items: Sequence[T]) -> T:
         return choice(self.draw, items)
 
     def uniform(self, lowest: float, highest: float) -> float:

@@ -83,7 +83,7 @@ class Throughput:
     length_ns: int
 
     @classmethod
-    def between(cls, before: Mapping[str, int], after: Mapping[str, int], length_ns: int) -> "Throughput":
+    def between(cls, before: Mapping[str, int], after: Mapping[str, int], length_ns: int) -> Throughput:
         def grown(name: str) -> int:
             return after.get(name, 0) - before.get(name, 0)
 

@@ -8,7 +8,6 @@ forgotten.
 import re
 from collections import Counter
 from collections.abc import Callable, Mapping
-from typing import TypeVar
 
 from nemesis.strategies.storm.dice import clamp
 from nemesis.strategies.storm.memory import Hits, Memory
@@ -30,7 +29,6 @@ _CHOICES_WITH_SITE = (re.compile(rf"\w+ at {_SITE}: [^:]*"), re.compile(rf".*?: 
 
 Rename = Callable[[str], str]
 """Gives a site's new name, or "" if it is to be forgotten."""
-T = TypeVar("T")
 
 
 def note_rebuild(memory: Memory) -> None:
@@ -90,7 +88,7 @@ def _file_and_log_sites(memory: Memory) -> list[str]:
     return sorted(site for site in sites if site.startswith((FILE, LOG)))
 
 
-def _renamed(by_site: Mapping[str, T], rename: Rename) -> dict[str, T]:
+def _renamed[T](by_site: Mapping[str, T], rename: Rename) -> dict[str, T]:
     return {name: value for site, value in by_site.items() if (name := rename(site))}
 
 

@@ -4,8 +4,6 @@ It is mostly stored as counts, so the memories of parallel runs can be added up.
 as a file operation or a log line (``nemesis/triggers/sites.py``).
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from typing import NamedTuple

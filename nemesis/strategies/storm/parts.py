@@ -6,11 +6,8 @@ If a stimulus takes a minority of the nodes down, another lasting outage would l
 
 from dataclasses import KW_ONLY, dataclass
 from enum import StrEnum
-from typing import Any, Generic, TypeVar
 
 from nemesis.strategies.storm.kinds import CRASHES, DESTRUCTIVE, ERRORS, OUTAGES, STALL, WITHHOLD
-
-Build = TypeVar("Build")
 
 
 class Trait(StrEnum):
@@ -128,7 +125,7 @@ def class_of(kind: str) -> Trait:
 
 
 @dataclass(frozen=True)
-class Part(Generic[Build]):
+class Part[Build]:
     """One option for an episode's stimulus, strike, follow-up or background, and when to choose it."""
 
     build: Build
@@ -153,6 +150,3 @@ class Part(Generic[Build]):
 
     def is_favoured(self, traits: frozenset[str]) -> bool:
         return self.favoured or not traits.isdisjoint(self.suits)
-
-
-AnyPart = TypeVar("AnyPart", bound=Part[Any])

@@ -10,7 +10,7 @@ from typing import Any
 
 from nemesis.strategies.storm.episode import Episode, Opening
 from nemesis.strategies.storm.ladders import Ladder
-from nemesis.strategies.storm.parts import Build, Part, Trait
+from nemesis.strategies.storm.parts import Part, Trait
 from nemesis.strategies.storm.scene import Scene
 from nemesis.strategies.storm.script import Script
 from nemesis.strategies.storm.tuning import USUAL_COST
@@ -20,7 +20,7 @@ COMPLETE = (Trait.SELF_CONTAINED, *INTRICATE)
 
 
 @dataclass(frozen=True, kw_only=True)
-class Scenario(Part[Build]):
+class Scenario[Build](Part[Build]):
     """One thing that the search can play."""
 
     name: str
@@ -41,7 +41,7 @@ Stimulus = Scenario[Callable[[Script], Opening]]
 Playable = Scenario[Callable[[Scene], Episode]]
 
 
-def scenario(name: str, **fields: Any) -> Callable[[Build], Scenario[Build]]:
+def scenario[Build](name: str, **fields: Any) -> Callable[[Build], Scenario[Build]]:
     """Declare the decorated function as a scenario."""
     return lambda build: Scenario(build, name=name, **fields)
 

@@ -15,7 +15,7 @@ from nemesis.strategies.storm.kinds import ACTION, CRASHES, FAVOURED_KINDS
 from nemesis.strategies.storm.knowledge import Knowledge
 from nemesis.strategies.storm.memory import LINES_KNOWN
 from nemesis.strategies.storm.offer import Offer
-from nemesis.strategies.storm.parts import AnyPart, Part
+from nemesis.strategies.storm.parts import Part
 from nemesis.strategies.storm.tuning import SMALLEST_CLUSTER, SOMETIMES
 from nemesis.strategies.storm.turns import share
 from nemesis.targets.aliases import LEADER, follower_aliases
@@ -67,7 +67,7 @@ class Scene:
     avoided: frozenset[str] = frozenset()
     """The features that this run leaves out (``features.py``). ``kinds`` and ``offer`` already lack theirs."""
 
-    def having(self, *traits: str) -> "Scene":
+    def having(self, *traits: str) -> Scene:
         return replace(self, traits=self.traits.union(traits))
 
     def has(self, *kinds: str) -> bool:
@@ -95,7 +95,7 @@ class Scene:
         """Like ``choose``, but the order decides between equals. A short campaign gets only to the first options."""
         return self.knowledge.choose(f"{decision} in {self.stimulus}", options, draw=lambda: 0)
 
-    def possible(self, parts: Mapping[str, AnyPart]) -> dict[str, AnyPart]:
+    def possible[AnyPart: Part[Any]](self, parts: Mapping[str, AnyPart]) -> dict[str, AnyPart]:
         return {name: part for name, part in parts.items() if self._allows(part)}
 
     def _allows(self, part: Part[Any]) -> bool:

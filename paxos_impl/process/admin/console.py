@@ -6,7 +6,6 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -25,8 +24,6 @@ _ELECTION_S = 2.0
 """How long ``status`` waits for an election to end."""
 _HURRIED_S = 1.0
 """An attempt with less time may fail for that reason alone, so its error does not replace an earlier one."""
-
-Result = TypeVar("Result")
 
 
 class Console(ABC):
@@ -63,7 +60,7 @@ class Console(ABC):
         write_backup(Path(file), contents)
         return contents.slot
 
-    def _at_leader(self, task: Callable[[Link, dict[int, Finding]], Result], failure: str) -> Result:
+    def _at_leader[Result](self, task: Callable[[Link, dict[int, Finding]], Result], failure: str) -> Result:
         """Run the task on a link to the leader, and begin again while it raises OSError. Raises NotExecuted."""
         until_s = time.monotonic() + self._timeout_s
         reason = ""
@@ -121,7 +118,7 @@ def refuse_old_release(node: Finding, failure: str) -> None:
         raise SetupError(f"{failure}, because of {node.name}: {OLD_RELEASE} first")
 
 
-def result_of(reply: Reply, kind: type[Result]) -> Result:
+def result_of[Result](reply: Reply, kind: type[Result]) -> Result:
     """Raises SetupError if the request is invalid, and OSError if another attempt may succeed."""
     if reply.status == MALFORMED:
         raise SetupError(str(reply.result))

@@ -6,7 +6,7 @@ import weakref
 from collections import OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, Concatenate, ParamSpec, Self, TypeVar, overload
+from typing import Any, Concatenate, Self, overload
 
 from paxos_impl.errors import CallError, NotExecuted
 from paxos_impl.library.call_codec import CallCodec
@@ -18,9 +18,6 @@ from paxos_impl.state_machine import StateMachine
 
 AT_ONCE = 128
 """Further commands wait in line, because each running one needs a session."""
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 
 class AsyncClient:
@@ -37,7 +34,9 @@ class AsyncClient:
     async def call(self, operation: str, /, *args: Any, **kwargs: Any) -> Any: ...
 
     @overload
-    async def call(self, operation: Callable[Concatenate[Any, P], R], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
+    async def call[**P, R](
+        self, operation: Callable[Concatenate[Any, P], R], /, *args: P.args, **kwargs: P.kwargs
+    ) -> R: ...
 
     async def call(self, operation: Any, /, *args: Any, **kwargs: Any) -> Any:
         """Execute one command, and return its result. If you cancel the call, it may still be executed, at most once.

@@ -4,7 +4,7 @@ import os
 import reprlib
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Any, Concatenate, ParamSpec, Self, TypeVar, overload
+from typing import Any, Concatenate, Self, overload
 
 from paxos_impl.errors import CallError, NotExecuted, SetupError
 from paxos_impl.library.call_codec import CallCodec
@@ -16,9 +16,6 @@ from paxos_impl.state_machine import StateMachine
 AT_ONCE_MAX = 1024
 _GATHER_NS = 10_000_000
 """Commands from a slow source wait this long for more to be sent with."""
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 
 class Client:
@@ -38,7 +35,7 @@ class Client:
     def call(self, operation: str, *args: Any, **kwargs: Any) -> Any: ...
 
     @overload
-    def call(self, operation: Callable[Concatenate[Any, P], R], *args: P.args, **kwargs: P.kwargs) -> R: ...
+    def call[**P, R](self, operation: Callable[Concatenate[Any, P], R], *args: P.args, **kwargs: P.kwargs) -> R: ...
 
     def call(self, operation: Any, *args: Any, **kwargs: Any) -> Any:
         """Execute one command, given as a method of your class or by name, and return its result.

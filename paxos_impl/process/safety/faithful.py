@@ -101,7 +101,7 @@ class Examiner:
         """A checksum that is equal on replicas with the same state and code."""
         try:
             return _sum_of(self.store.snapshot())
-        except (StateMachineError, msgspec.DecodeError, TypeError, RecursionError):
+        except StateMachineError, msgspec.DecodeError, TypeError, RecursionError:
             return sum(self._fingerprint(None, {}).without_classes().values())
 
     def _try_snapshot(self) -> tuple[dict[str, Any] | None, str]:

@@ -31,21 +31,21 @@ class Fingerprint(msgspec.Struct, frozen=True, array_like=True):
     is_filled: bool = False
     """New fields hold values that the snapshot leaves out (``rollout.py``)."""
 
-    def changed_path(self, later: "Fingerprint") -> str | None:
+    def changed_path(self, later: Fingerprint) -> str | None:
         """Where the later state differs. Attributes and fields that only the later one has do not count."""
         if self._has_snapshot_of(later):
             return None
         missing = self.attributes.keys() - later.attributes.keys() - self.unsaved
         return self.differing_path(later) or min(missing, default=None)
 
-    def differing_path(self, other: "Fingerprint") -> str | None:
+    def differing_path(self, other: Fingerprint) -> str | None:
         """Where the states differ, among the attributes and fields that both have."""
         if self._has_snapshot_of(other):
             return None
         compared = (self.attributes.keys() & other.attributes.keys()) - (self.unsaved & other.unsaved)
         return min((path for path in compared if self.attributes[path] != other.attributes[path]), default=None)
 
-    def reinterpreted_path(self, later: "Fingerprint", names: Collection[str]) -> str | None:
+    def reinterpreted_path(self, later: Fingerprint, names: Collection[str]) -> str | None:
         """Where these attributes of the later state have other values, even if they are stored alike."""
         sums = {path: total for path, total in self.without_classes().items() if attribute_of(path) in names}
         return Fingerprint(sums, None).differing_path(later)
@@ -53,13 +53,13 @@ class Fingerprint(msgspec.Struct, frozen=True, array_like=True):
     def without_classes(self) -> dict[str, int]:
         return {path: total for path, total in self.attributes.items() if not path.endswith(_CLASS)}
 
-    def abridged(self) -> "Fingerprint":
+    def abridged(self) -> Fingerprint:
         """Only the shortest paths, so that it fits in a message."""
         paths = sorted(self.attributes, key=lambda path: (len(path), path))[:_PATHS_SENT]
         attributes = {path: self.attributes[path] for path in paths}
         return Fingerprint(attributes, self.snapshot, self.unsaved.intersection(paths), self.is_filled)
 
-    def _has_snapshot_of(self, other: "Fingerprint") -> bool:
+    def _has_snapshot_of(self, other: Fingerprint) -> bool:
         return self.snapshot is not None and self.snapshot == other.snapshot
 
 
@@ -117,7 +117,7 @@ def _sum_by_path(name: str, root: Any, seen: set[int], is_key: bool = False) -> 
             entries = _entries(value, shape, seen)
             pending += [(inner, place + key, item) for key, item in entries]
             if shape is not Shape.SEQUENCE and not SCALARS.issuperset(map(type, value)):
-                classes[path] += sum(map(_sum_of_class, (place + key for key, _ in entries), value))
+                classes[path] += sum(map(_sum_of_class, (place + key for key, _ in entries), value, strict=False))
     if not is_key:  # paths of their own, which earlier releases ignore
         sums.update({path + _CLASS: total for path, total in classes.items() if total})
     return {path: total % _MODULUS for path, total in sums.items()}

@@ -5,11 +5,11 @@ import os
 import signal
 import stat
 import traceback
-import warnings
 from collections.abc import Callable
 from contextlib import suppress
 from typing import NoReturn
 
+from paxos_impl.ipc.forking import forking
 from paxos_impl.process.descriptors import drop_descriptors, open_descriptors
 
 _PARENT_CHECK_S = 0.2
@@ -25,7 +25,7 @@ class Forked:
         self._received = b""
         self._reader, writer = os.pipe()
         try:
-            with warnings.catch_warnings(action="ignore", category=DeprecationWarning):  # about threads
+            with forking():
                 self._pid = os.fork()
             if self._pid == 0:
                 _run_child(function, writer, parent)

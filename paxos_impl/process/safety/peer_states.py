@@ -73,7 +73,7 @@ class PeerStates(Component):
             return
         try:
             report = msgspec.msgpack.decode(message.result, type=_Report)
-        except (msgspec.DecodeError, TypeError):
+        except msgspec.DecodeError, TypeError:
             return
         if not report.votes or self._last_report.get(source, report).digest != report.digest:
             self._forget(source)

@@ -47,7 +47,7 @@ def _imports(source: bytes) -> list[tuple[int, str]]:
     """The number of leading dots, and the dotted name, of all that the source imports anywhere."""
     try:
         tree = ast.parse(source)
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return []
     found = []
     for node in ast.walk(tree):

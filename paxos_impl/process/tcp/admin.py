@@ -69,7 +69,7 @@ class Admin(Console):
         except OSError as error:
             raise NotExecuted(f"{address} gave no digest: {error}") from error
 
-    def _change(self, change: "_Change") -> None:
+    def _change(self, change: _Change) -> None:
         try:
             self._at_leader(change.ask, change.failure)
         except NotExecuted as error:

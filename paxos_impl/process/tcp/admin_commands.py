@@ -123,7 +123,7 @@ def format_status(status: Status) -> str:
         rows.append(["-" if cell is None else str(cell) for cell in cells])
         problems += [f"{node.name if status.members else node.address}: {problem}" for problem in node.problems]
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    table = ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+    table = ["  ".join(map(str.ljust, row, widths, strict=False)).rstrip() for row in rows]
     paragraphs = [[f"{status.health}: {_summary(status)}"], table, problems]
     return "\n\n".join("\n".join(lines) for lines in paragraphs if lines)
 

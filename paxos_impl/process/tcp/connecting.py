@@ -3,7 +3,6 @@
 from collections.abc import Callable, Iterable
 from functools import partial
 from ssl import SSLContext
-from typing import TYPE_CHECKING
 
 from paxos_impl.process.clients.blocking import Client
 from paxos_impl.process.clients.pool import TIMEOUT_S
@@ -11,9 +10,7 @@ from paxos_impl.process.tcp.address_book import AddressBook
 from paxos_impl.process.tcp.client_network import DEFAULT_CLUSTER, TcpClientNetwork
 from paxos_impl.process.tcp.credentials import credentials_of
 from paxos_impl.state_machine import StateMachine
-
-if TYPE_CHECKING:
-    from paxos_impl.process.clients.asynchronous import AsyncClient
+lazy from paxos_impl.process.clients.asynchronous import AsyncClient
 
 
 def connect(
@@ -45,7 +42,7 @@ def connect_async(
     secret: str | None = None,
     timeout_s: float = TIMEOUT_S,
     machine: Callable[[], StateMachine] | None = None,
-) -> "AsyncClient":
+) -> AsyncClient:
     """Like ``connect``, for asyncio. It returns at once, so you do not await it."""
     from paxos_impl.process.clients.asynchronous import AsyncClient  # importing asyncio is slow
 

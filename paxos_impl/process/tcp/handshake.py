@@ -94,7 +94,7 @@ def _answer(key: bytes, question: bytes) -> bytes:
     try:
         with suppress(EOFError):  # it waits for the verdict, which the next frame implies
             answer_challenge(pipe, key)  # type: ignore[arg-type]
-    except (AuthenticationError, AssertionError, ValueError):
+    except AuthenticationError, AssertionError, ValueError:
         raise NotProved("it sent no valid challenge; is it a node of this library?") from None
     return pipe.outgoing.get()
 

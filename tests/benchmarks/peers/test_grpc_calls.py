@@ -1,7 +1,5 @@
 """The small gRPC client, against a socket that plays the server."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 from contextlib import closing

@@ -158,7 +158,7 @@ class Client:
                 with socket.create_connection(address, 0.1) as connection, connection.makefile("rw") as lines:
                     print(json.dumps([str(key), entry]), file=lines, flush=True)
                     answers.append(json.loads(lines.readline()))
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 continue
         if 2 * len(answers) <= len(self.names):
             raise ConnectionError("no majority")

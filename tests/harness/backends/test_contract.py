@@ -1,7 +1,5 @@
 """The backend contract, tested on every registered backend."""
 
-from __future__ import annotations
-
 import inspect
 import sys
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Directories in memory leave nothing behind."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

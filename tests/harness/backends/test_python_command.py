@@ -1,7 +1,5 @@
 """Agents run the code that was started."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

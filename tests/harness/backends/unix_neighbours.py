@@ -105,7 +105,7 @@ def sends_and_ends():
 def n1_is_dead():
     try:
         ask(SOCK_STREAM, names(1, SOCK_STREAM)[0])
-    except (ConnectionRefusedError, FileNotFoundError):
+    except ConnectionRefusedError, FileNotFoundError:
         return
     raise AssertionError("it was not refused")
 

@@ -1,7 +1,5 @@
 """Campaigns: what is stored, and that no finding is lost when workers die, hang, differ or are interrupted."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -1,7 +1,5 @@
 """A campaign's workers do not outlive it."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

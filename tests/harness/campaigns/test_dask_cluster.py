@@ -1,7 +1,5 @@
 """Campaigns on a real Dask cluster of this machine: a scheduler and two worker processes."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -1,7 +1,5 @@
 """For tests to bend: a small legal run of three replicas, written as a run directory, and steps fed to the online oracles."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The case: calls from rows of the history, and the agreed log as entries that all checkers share."""
 
-from __future__ import annotations
-
 from harness.checkers.calls import pair
 from harness.record.rows import Command, Operation
 from paxos_impl import messages

@@ -1,7 +1,5 @@
 """The checkers' own model of the store, and how it shows values in a sentence."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

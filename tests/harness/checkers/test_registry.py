@@ -1,7 +1,5 @@
 """All checkers on a recorded run: a correct one, and the same run with one defect."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """From a run directory to results.json."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """`torture check` with a model from a user's file."""
 
-from __future__ import annotations
-
 import gc
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`torture events` prints a record in the order of time."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`torture gate` and `torture compare`: exit codes, files and usage errors."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The probes of `torture doctor`."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

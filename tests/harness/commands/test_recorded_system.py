@@ -1,7 +1,5 @@
 """Every command that runs a stored run or plan uses the recorded system, on a backend of that system, or refuses."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """Strategies are listed by the system they fit."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Output on terminals whose encoding lacks some symbols."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -1,7 +1,5 @@
 """The gate's own false alarms and power, on few plans and made-up runs."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

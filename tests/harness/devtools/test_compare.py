@@ -1,7 +1,5 @@
 """Comparing two revisions: the order of the runs, and how failed runs are reported."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path

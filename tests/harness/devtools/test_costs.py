@@ -1,7 +1,5 @@
 """Measuring and fitting the processing costs of a real node."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

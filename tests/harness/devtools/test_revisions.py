@@ -1,7 +1,5 @@
 """Each git revision runs from its own checkout, which is removed afterwards."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

@@ -5,8 +5,6 @@ of a file that they need. ``<!-- edit: NAME -->`` stands before a diff to apply 
 The output must be what is shown. Numbers and digests may differ; ``…`` is anything.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import re

@@ -1,7 +1,5 @@
 """The commands and links in docs/guides/ci.md exist, and its nightly workflow works. A journey runs the other."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

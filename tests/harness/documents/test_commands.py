@@ -1,7 +1,5 @@
 """The reference of the command line has every command."""
 
-from __future__ import annotations
-
 import re
 
 import click

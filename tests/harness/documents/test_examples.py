@@ -1,7 +1,5 @@
 """The examples of the manual print what the manual shows."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

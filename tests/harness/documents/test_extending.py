@@ -1,7 +1,5 @@
 """docs/internals/extending.md: its faults and its checker work when they are added as the page says."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

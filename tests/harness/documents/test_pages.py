@@ -1,7 +1,5 @@
 """The manual: generated pages are not stale, links lead somewhere, and the commands shown exist."""
 
-from __future__ import annotations
-
 import ast
 import json
 import re

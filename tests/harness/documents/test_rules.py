@@ -1,7 +1,5 @@
 """docs/reference/rules.md leaves out no rule."""
 
-from __future__ import annotations
-
 import fnmatch
 import re
 from pathlib import Path

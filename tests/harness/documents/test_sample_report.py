@@ -1,7 +1,5 @@
 """The committed sample report is reproducible and contains nothing about the machine."""
 
-from __future__ import annotations
-
 import getpass
 import platform
 import re

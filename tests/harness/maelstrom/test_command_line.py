@@ -1,7 +1,5 @@
 """Mistakes on the command line get one sentence that says what to do."""
 
-from __future__ import annotations
-
 import zipfile
 from pathlib import Path
 

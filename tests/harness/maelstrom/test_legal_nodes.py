@@ -1,7 +1,5 @@
 """Whatever Maelstrom allows a node to do works here, and ``--like-maelstrom`` gives Maelstrom's verdict."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from typing import Any

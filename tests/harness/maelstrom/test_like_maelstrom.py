@@ -1,7 +1,5 @@
 """With ``--like-maelstrom`` the verdict is Maelstrom's, even where this harness is stricter."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.checkers.calls import Call

@@ -1,7 +1,5 @@
 """`torture maelstrom` on small programs: correct nodes pass, buggy ones fail, and mistakes are explained."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

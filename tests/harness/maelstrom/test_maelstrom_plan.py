@@ -1,7 +1,5 @@
 """How Maelstrom's flags are translated into a plan."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Violations of the Maelstrom protocol, and near misses."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any

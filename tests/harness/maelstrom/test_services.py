@@ -1,7 +1,5 @@
 """Maelstrom's services and topologies."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A node that starts slowly is waited for, and one that does nothing is not."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The state machine finds nothing in the clean code, finds planted bugs, and ends its runs as every run ends."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 from hypothesis import HealthCheck, Phase, settings

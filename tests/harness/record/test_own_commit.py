@@ -1,7 +1,5 @@
 """The commit of the running code is that of its own checkout, never that of another repository."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

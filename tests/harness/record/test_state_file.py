@@ -1,7 +1,5 @@
 """The file of finished work: what was torn is cut off before more is added."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

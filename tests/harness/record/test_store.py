@@ -1,7 +1,5 @@
 """The store: new run directories, the link to the newest, and messages for missing files."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The gate's decisions on synthetic figures: which changes are regressions and which are not."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 

@@ -1,7 +1,5 @@
 """The gate on stored plans: what it stores and finds. tests/harness/commands/test_gate.py has its exit codes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

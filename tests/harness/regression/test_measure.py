@@ -1,7 +1,5 @@
 """The metrics of a simulated run."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

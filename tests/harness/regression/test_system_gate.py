@@ -1,7 +1,5 @@
 """The gate for a user's system: its files, and what it compares."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The gate's result for the terminal, and as Markdown, JUnit XML and a picture."""
 
-from __future__ import annotations
-
 import io
 from random import Random
 from xml.etree import ElementTree as ET

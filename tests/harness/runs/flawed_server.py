@@ -90,7 +90,7 @@ def follow():
     while not state.get("lost"):
         try:
             state["entries"] = forward(["entries"])["result"]
-        except (OSError, ValueError):
+        except OSError, ValueError:
             state["lost"] = "entries" in state and FLAW in ("follower-stops-copying", "follower-refuses")
         time.sleep(0.2)
 

@@ -1,7 +1,5 @@
 """Roles, named processes, setup, graceful restarts and rolling upgrades in real runs; and what a run says it could not test."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

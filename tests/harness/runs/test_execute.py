@@ -1,7 +1,5 @@
 """The run class on a backend that it has never seen: its clock, its refusals, its stalls, and Ctrl-C."""
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

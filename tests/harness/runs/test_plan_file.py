@@ -1,7 +1,5 @@
 """Handwritten and stored plans: short forms, the system's defaults, and which copy of a system file runs."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Whole runs on real processes: a cluster is tortured, and what was recorded is judged."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Long runs on real processes: a storm of kills, and planted bugs that must be found."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

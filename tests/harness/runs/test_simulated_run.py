@@ -1,7 +1,5 @@
 """What a simulated run leaves behind says all that the simulator saw."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

@@ -1,7 +1,5 @@
 """The default strategy on real programs."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

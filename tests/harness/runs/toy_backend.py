@@ -1,7 +1,5 @@
 """The smallest backend: a register in memory, one client, and a virtual clock. It can only kill nodes."""
 
-from __future__ import annotations
-
 import hashlib
 from collections import deque
 from pathlib import Path

@@ -1,7 +1,5 @@
 """An interrupt is never lost, and workers are left able to be ended."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

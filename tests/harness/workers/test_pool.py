@@ -1,7 +1,5 @@
 """The pool of workers: what becomes of calls when workers die, the user interrupts, or the machine refuses."""
 
-from __future__ import annotations
-
 import errno
 import os
 import resource

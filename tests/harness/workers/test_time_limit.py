@@ -1,7 +1,5 @@
 """A time limit: what takes too long is stopped, what is done in time is not."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

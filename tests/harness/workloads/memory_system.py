@@ -1,8 +1,6 @@
 """A system in one process that does everything right: what every workload needs, and nothing lost."""
 
-from __future__ import annotations
-
-import itertools
+import sys
 from collections import defaultdict
 from typing import Any
 
@@ -18,8 +16,8 @@ class MemorySystem(VersionedStore):
         self.numbers: defaultdict[str, int] = defaultdict(int)
         self.accounts = dict.fromkeys(range(5), 100)
         self.holder: dict[str, bool] = {}
-        self.fences = itertools.count(1)
-        self.identities = itertools.count()
+        self.fences = iter(range(1, sys.maxsize))
+        self.identities = iter(range(sys.maxsize))
 
     def read(self, key: str) -> Any:
         return self.registers.get(key)

@@ -1,7 +1,5 @@
 """The clients of a system under test, against stores in this process."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import random

@@ -1,7 +1,5 @@
 """MultiOps of any shape, checked by the client history alone."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The standard workload: shares, unique values, keys of their own for appends."""
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 

@@ -1,7 +1,5 @@
 """Every workload with concurrent clients: a correct system passes, and one that loses data fails."""
 
-from __future__ import annotations
-
 import copy
 import random
 from typing import Any

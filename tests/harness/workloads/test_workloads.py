@@ -1,7 +1,5 @@
 """Every bundled workload on a correct system."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Link faults: which links, and the fate of each message on them."""
 
-from __future__ import annotations
-
 import re
 from itertools import permutations
 from typing import Any

@@ -1,7 +1,5 @@
 """Plans: reading, refusing with a reason, scaling, naming."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A plan that the harness drew: each of its faults is seen to land, and the plan is what was really run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The conductor against a backend that only remembers what it was told."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Every strategy makes valid plans, the same ones everywhere, with the faults it promises."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

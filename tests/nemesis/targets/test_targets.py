@@ -1,7 +1,5 @@
 """Targets are resolved from what is known of the cluster at that moment."""
 
-from __future__ import annotations
-
 import pytest
 
 from nemesis.backend_interface import AgentView

@@ -1,7 +1,5 @@
 """Triggers: how they are written, and when they fire."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.record.rows import EVENT_KINDS

@@ -35,7 +35,7 @@ class Seat:
 
 @dataclass
 class Tree:
-    branches: list["Tree"]
+    branches: list[Tree]
 
 
 class Point(NamedTuple):

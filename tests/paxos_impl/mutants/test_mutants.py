@@ -1,7 +1,5 @@
 """Every planted bug: complete, findable, and different from the unmodified class in one rule method."""
 
-from __future__ import annotations
-
 import importlib
 import re
 import sys

@@ -1,7 +1,5 @@
 """The hash of a user's bug covers everything that the bug depends on in its file, and nothing else."""
 
-from __future__ import annotations
-
 import inspect
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The host answers whatever a client sends, and the agent keeps running."""
 
-from __future__ import annotations
-
 import gc
 import random
 import threading
@@ -163,10 +161,17 @@ def test_refusal_of_an_invalid_client_id_goes_to_the_sender(alone: Alone, client
     assert alone.ask(Command(CLIENT, 1, alone.session, "read", "k")).result is None
 
 
-def test_undecodable_frame_is_dropped(alone: Alone) -> None:
+@pytest.mark.parametrize("depth", [5000, 60_000], ids=["within the stack", "beyond the stack"])
+def test_deeply_nested_argument_is_refused(alone: Alone, depth: int) -> None:
     gc.collect()  # the finalizers of earlier tests' clients would fail if they ran at the recursion limit
-    deep = msgspec.msgpack.encode([[1, [CLIENT, 1, alone.session, "cas", "k", "v", 0]]])[:-1] + b"\x91" * 5000 + b"\xc0"
-    for body in (deep, b"", b"\x00", msgspec.msgpack.encode("text")):
+    command = msgspec.msgpack.encode([[1, [CLIENT, 1, alone.session, "cas", "k", "v", 0]]])
+    alone.queue.put(HEAD.pack(FIRST_CLIENT_ADDRESS, 0, 1, 1, 0) + command[:-1] + b"\x91" * depth + b"\xc0")
+    assert alone.ask(Command(CLIENT, 1, alone.session, "read", "k")).status == MALFORMED
+    assert alone.ask(Command(CLIENT, 2, alone.session, "read", "k")).status == OK
+
+
+def test_undecodable_frame_is_dropped(alone: Alone) -> None:
+    for body in (b"", b"\x00", msgspec.msgpack.encode("text")):
         alone.queue.put(HEAD.pack(FIRST_CLIENT_ADDRESS, 0, 1, 1, 0) + body)
     assert alone.ask(Command(CLIENT, 1, alone.session, "read", "k")).status == OK
 

@@ -1,7 +1,5 @@
 """Mailboxes: queues between processes that survive the death of either end."""
 
-from __future__ import annotations
-
 import contextlib
 import multiprocessing
 import os

@@ -1,7 +1,5 @@
 """The headless Chromium that the tests share."""
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from collections.abc import Iterator

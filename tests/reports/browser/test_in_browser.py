@@ -1,7 +1,5 @@
 """What a reader sees, in headless Chromium: the verdict, no error, no request, steps, linked zoom, 400 px, dark, no script."""
 
-from __future__ import annotations
-
 import re
 import threading
 import time

@@ -1,7 +1,5 @@
 """In headless Chromium: no label overprints another, leaves its diagram or is empty, and the log lines can be filtered."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable

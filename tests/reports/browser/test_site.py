@@ -1,7 +1,5 @@
 """Real stores as a site: packed as the documented workflow packs them, unpacked elsewhere, and read in Chromium."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

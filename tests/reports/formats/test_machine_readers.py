@@ -1,7 +1,5 @@
 """JUnit, Markdown, annotations, schema: what machines read, all from results.json."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from pathlib import Path

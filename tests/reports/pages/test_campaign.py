@@ -1,7 +1,5 @@
 """The page of a campaign: counts by strategy, failures with their first plan, and the cells that were never tried."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from pathlib import Path

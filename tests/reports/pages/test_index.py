@@ -1,7 +1,5 @@
 """index.html over a store."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """report.html: its content, its security policy, and the escaping of untrusted values."""
 
-from __future__ import annotations
-
 import base64
 import dataclasses
 import hashlib

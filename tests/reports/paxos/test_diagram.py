@@ -1,7 +1,5 @@
 """The counterexample: which steps are shown, what each means, and which rule the trace shows to be broken."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

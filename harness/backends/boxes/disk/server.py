@@ -365,7 +365,7 @@ class Server:
     def send(self, notice: wire.Answer | wire.DiskEvent) -> None:
         try:
             self.control.send(wire.encode(notice))
-        except (BrokenPipeError, ConnectionResetError):
+        except BrokenPipeError, ConnectionResetError:
             self.ended = True
 
     def confirm_closed(self) -> None:

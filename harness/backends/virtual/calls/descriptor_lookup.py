@@ -1,7 +1,5 @@
 """Finds out what a program's descriptor refers to on its first use, and caches that in ``Process.files``."""
 
-from __future__ import annotations
-
 import errno
 import os
 import stat

@@ -53,7 +53,7 @@ def _is_up_to_date(cache: bytes, source: bytes) -> bool:
         with open(cache, "rb", buffering=0, opener=_without_waiting) as file:
             flags, modified_s, size = _HEADER.unpack(file.read(_HEADER.size) or b"")
         status = os.stat(source)  # noqa: PTH116
-    except (OSError, struct.error):
+    except OSError, struct.error:
         return False
     return bool(flags) or (modified_s, size) == (int(status.st_mtime), status.st_size)
 

@@ -13,7 +13,6 @@ log. A handler that may wait is a generator, and yields while its thread is bloc
 """
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from harness.backends.virtual.kernel.descriptors import Result
 from harness.backends.virtual.kernel.seccomp import When
@@ -21,7 +20,6 @@ from harness.backends.virtual.kernel.x86_64 import NUMBERS
 
 Handler = Callable[..., Result]
 """Takes the thread and the six arguments of its call."""
-AnyHandler = TypeVar("AnyHandler", bound=Handler)
 
 PASSED = frozenset(
     """
@@ -63,7 +61,7 @@ Otherwise the seccomp filter passes them to the kernel.
 """
 
 
-def handles(*names: str, when: When | None = None) -> Callable[[AnyHandler], AnyHandler]:
+def handles[AnyHandler: Handler](*names: str, when: When | None = None) -> Callable[[AnyHandler], AnyHandler]:
     """A decorator that registers the handler of these calls."""
 
     def register(handler: AnyHandler) -> AnyHandler:

@@ -4,8 +4,6 @@ While the node runs, the model *adopts* each entry that the program creates. A f
 backing file is a hard link to it. After a power cut, the folder is rebuilt from what survives in the model.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import stat

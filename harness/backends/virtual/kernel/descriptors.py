@@ -7,8 +7,6 @@ duplicate of it.
 The other kinds are in ``streams.py``, ``emulated.py``, ``epoll.py`` and ``disk/node_disk.py``.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import socket

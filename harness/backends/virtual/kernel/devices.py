@@ -1,13 +1,9 @@
 """Deterministic device numbers. The real numbers depend on what else the host has mounted."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from harness.backends.virtual.kernel.machine import Machine
+lazy from harness.backends.virtual.kernel.machine import Machine
 
 PRIVATE = (b"/run", b"/tmp", b"/var", b"/dev/shm")
 _HOME = os.fsencode(os.path.realpath(os.environ.get("HOME") or "/"))

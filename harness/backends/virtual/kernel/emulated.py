@@ -4,8 +4,6 @@ The program holds one end of a Unix socket pair, and the tracer the other. So th
 readiness the tracer controls, and the tracer sees when it is closed.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import select

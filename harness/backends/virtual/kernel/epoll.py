@@ -1,7 +1,5 @@
 """Waits in virtual time on a program's epoll instance. The kernel keeps its interest list and reports its events."""
 
-from __future__ import annotations
-
 import errno
 import os
 import select

@@ -20,7 +20,7 @@ class Ids(NamedTuple):
     effective: int = 0
     saved: int = 0
 
-    def after_setid(self, privileged: bool, new: int, *_: int) -> "Ids":
+    def after_setid(self, privileged: bool, new: int, *_: int) -> Ids:
         if new == UNCHANGED:
             raise OSError(errno.EINVAL, "invalid id")
         if privileged:
@@ -28,7 +28,7 @@ class Ids(NamedTuple):
         require_among(new, (self.real, self.saved))
         return self._replace(effective=new)
 
-    def after_setreid(self, privileged: bool, real: int, effective: int, *_: int) -> "Ids":
+    def after_setreid(self, privileged: bool, real: int, effective: int, *_: int) -> Ids:
         if not privileged:
             require_among(real, (self.real, self.effective))
         changed = self.after_setresid(privileged, real, effective, UNCHANGED)
@@ -36,7 +36,7 @@ class Ids(NamedTuple):
             return changed._replace(saved=changed.effective)
         return changed
 
-    def after_setresid(self, privileged: bool, real: int, effective: int, saved: int, *_: int) -> "Ids":
+    def after_setresid(self, privileged: bool, real: int, effective: int, saved: int, *_: int) -> Ids:
         if not privileged:
             for new in (real, effective, saved):
                 require_among(new, self)
@@ -58,7 +58,7 @@ class Identity(NamedTuple):
     def owner(self) -> Owner:
         return Owner(self.users.effective, self.groups.effective)
 
-    def after_exec(self) -> "Identity":
+    def after_exec(self) -> Identity:
         users = self.users._replace(saved=self.users.effective)
         groups = self.groups._replace(saved=self.groups.effective)
         return Identity(users, groups, self.supplementary)

@@ -4,15 +4,9 @@ The checks have no side effects, so they do not change a run. They run once per 
 and on the watchdog's real-time ticks, since a thread can fill memory without making a system call.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from harness.backends.memory_limit import MEMORY_FILES, resident_bytes
 from harness.backends.virtual.messages import LimitExceeded
-
-if TYPE_CHECKING:
-    from harness.backends.virtual.kernel.machine import Machine
+lazy from harness.backends.virtual.kernel.machine import Machine
 
 CHECK_EVERY_NS = 10**9
 

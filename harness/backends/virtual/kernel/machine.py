@@ -1,10 +1,7 @@
 """The state of one simulated machine: a node, or the host of the clients."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
-from typing import TYPE_CHECKING
 from zlib import crc32
 
 from harness.backends.virtual.kernel import call_log
@@ -18,14 +15,16 @@ from nemesis.faults.clock_dates import date_ns
 from nemesis.faults.messages import CLIENTS
 from nemesis.plan.data import Virtual
 from nemesis.tolerance.trusted_programs import Trust
-
-if TYPE_CHECKING:
-    from harness.backends.virtual.disk.node_disk import Disk
-    from harness.backends.virtual.kernel.descriptors import Description, LogTap
-    from harness.backends.virtual.kernel.interfaces import InterleavingInterface, ObserverInterface, SupervisorInterface
-    from harness.backends.virtual.kernel.scheduler import Scheduler
-    from harness.backends.virtual.network.links import Network
-    from harness.systems.containers.images.root import Root
+lazy from harness.backends.virtual.disk.node_disk import Disk
+lazy from harness.backends.virtual.kernel.descriptors import Description, LogTap
+lazy from harness.backends.virtual.kernel.interfaces import (
+    InterleavingInterface,
+    ObserverInterface,
+    SupervisorInterface,
+)
+lazy from harness.backends.virtual.kernel.scheduler import Scheduler
+lazy from harness.backends.virtual.network.links import Network
+lazy from harness.systems.containers.images.root import Root
 
 
 class Machine:

@@ -40,7 +40,7 @@ def _is_killed(thread: Thread) -> bool:
     try:
         is_dying = thread.signal_state().pending & bit(signal.SIGKILL)
         return bool(is_dying) or thread.stat().thread_state == procfs.GONE
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return True
 
 

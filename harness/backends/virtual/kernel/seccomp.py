@@ -2,11 +2,9 @@
 
 import ctypes
 import errno
-import fcntl
 import os
 import struct
-import sys
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
 from harness.backends.virtual.kernel import x86_64

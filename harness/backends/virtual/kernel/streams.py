@@ -5,8 +5,6 @@ ready, and makes its call then. ``fd`` is the program's descriptor, and ``own_fd
 ``read`` and ``write`` return None to let the kernel execute the call; ``calls/table.py`` lists the other results.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

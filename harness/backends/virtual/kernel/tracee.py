@@ -5,8 +5,6 @@ A thread that is not running is parked in one of two ways. It waits for the answ
 registers, signals, and the creation and exit of threads.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import fcntl
@@ -16,7 +14,7 @@ import signal
 import struct
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from harness.backends.virtual.kernel import seccomp, x86_64
 from harness.backends.virtual.kernel.identity import Identity
@@ -25,10 +23,8 @@ from harness.backends.virtual.kernel.seccomp import CONTINUE, RESPONSE, SEND, li
 from harness.backends.virtual.kernel.x86_64 import ARGUMENTS, CALL_NUMBER, INSTRUCTION, RESULT
 from harness.ipc import procfs
 from harness.ipc.syscalls import pidfd_open
-
-if TYPE_CHECKING:
-    from harness.backends.virtual.kernel.descriptors import Description
-    from harness.backends.virtual.kernel.machine import Machine
+lazy from harness.backends.virtual.kernel.descriptors import Description
+lazy from harness.backends.virtual.kernel.machine import Machine
 
 Waiting = Generator[None, None, Any]
 """Code that runs on behalf of a thread. It yields whenever the thread has to wait."""
@@ -273,14 +269,14 @@ class Thread:
         """Raises OSError (EFAULT)."""
         try:
             return os.pread(self.process.memory, size, address)
-        except (OSError, OverflowError):
+        except OSError, OverflowError:
             raise OSError(errno.EFAULT, "bad address") from None
 
     def write(self, address: int, data: bytes) -> None:
         """Raises OSError (EFAULT)."""
         try:
             os.pwrite(self.process.memory, data, address)
-        except (OSError, OverflowError):
+        except OSError, OverflowError:
             raise OSError(errno.EFAULT, "bad address") from None
 
     def read_path(self, address: int) -> bytes:

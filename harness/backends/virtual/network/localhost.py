@@ -7,17 +7,14 @@
 * A bind never conflicts with one on another machine.
 """
 
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 
 class _Addressed(Protocol):
     address: str
 
 
-Machine = TypeVar("Machine", bound=_Addressed)
-
-
-class _Socket(Protocol[Machine]):
+class _Socket[Machine: _Addressed](Protocol):
     """The part of ``links.InetSocket`` that this module uses."""
 
     machine: Machine
@@ -28,7 +25,7 @@ class _Socket(Protocol[Machine]):
     def holds_port(self) -> bool: ...
 
 
-class SharedLocalhost(Generic[Machine]):
+class SharedLocalhost[Machine: _Addressed]:
     def __init__(self) -> None:
         self.resolvers: set[Machine] = set()
         """The machines whose programs may take their own address for everyone's."""
@@ -65,10 +62,10 @@ class SharedLocalhost(Generic[Machine]):
         return owners.pop()
 
 
-def _is_ephemeral(sock: _Socket[Machine]) -> bool:
+def _is_ephemeral[Machine: _Addressed](sock: _Socket[Machine]) -> bool:
     _, port = sock.requested
     return not port
 
 
-def _supersedes(new: _Socket[Machine], closed: _Socket[Machine]) -> bool:
+def _supersedes[Machine: _Addressed](new: _Socket[Machine], closed: _Socket[Machine]) -> bool:
     return _is_ephemeral(closed) or (closed.machine is new.machine and closed.requested == new.requested)

@@ -9,8 +9,6 @@ Closing an end of that pair with unread bytes gives the other end ECONNRESET, so
 unread, to be able to reset the connection. To make sends block, it *plugs* the pair; see ``tcp_buffers.py``.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import select

@@ -5,8 +5,6 @@ unread output is not writable, so the tracer *plugs* the program's end with junk
 Acknowledgements are not sent: the receiver updates the sender's window directly.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

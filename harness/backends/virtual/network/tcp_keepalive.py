@@ -1,7 +1,5 @@
 """SO_KEEPALIVE for simulated TCP: probes an idle peer, and ends the connection if it stays silent."""
 
-from __future__ import annotations
-
 import errno
 import math
 import socket

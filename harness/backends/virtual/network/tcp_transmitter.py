@@ -1,7 +1,5 @@
 """Carries a simulated TCP socket's segments to the other machine, in order, and retransmits those that are lost."""
 
-from __future__ import annotations
-
 import errno
 from collections import deque
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The fault ``withhold``: messages to one machine stay in the network until they are released."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from typing import Protocol

@@ -44,7 +44,7 @@ def load(key: str) -> Prepared | None:
         if data[:_CHECKSUM_BYTES] != _checksum(data[_CHECKSUM_BYTES:]):
             return None
         versions, prepared = msgspec.msgpack.decode(data[_CHECKSUM_BYTES:], type=tuple[list[str], Prepared])
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return None
     if versions != [version for version, _ in _versions(prepared.consulted)]:
         return None

@@ -3,8 +3,6 @@
 The harness begins its fault while nothing runs, so the fault meets exactly that request.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Iterator
 from functools import lru_cache

@@ -43,7 +43,7 @@ class RequestReader:
             self._reader = self._reader_for(data)
         try:
             return list(self._reader.feed(data))
-        except (ValueError, h11.ProtocolError):
+        except ValueError, h11.ProtocolError:
             self._reader = Reader()
             return [UNREADABLE]
 

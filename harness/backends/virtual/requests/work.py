@@ -8,8 +8,6 @@ This is exact if a node has one operation at a time, or a thread for each. In an
 operation whose arguments it carries, or else to the one that has last received something.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from dataclasses import dataclass

@@ -18,6 +18,7 @@ from collections.abc import Callable
 from types import GeneratorType
 
 from harness.backends.virtual.calls import HANDLERS
+from harness.backends.virtual.calls.table import Handler
 from harness.backends.virtual.kernel import x86_64
 from harness.backends.virtual.kernel.descriptors import Result
 from harness.backends.virtual.kernel.tracee import Thread, Waiting, signed
@@ -112,5 +113,10 @@ def _lazy_poll(thread: Thread, fd: int, events: int, max_count: int, timeout_ms:
     return result
 
 
-_GO_HANDLERS = SHORTCUT_HANDLERS | {_NANOSLEEP: _sleep, _EPOLL_PWAIT: _poll}
-_LAZY_HANDLERS = _GO_HANDLERS | {_EPOLL_PWAIT: _lazy_poll, x86_64.NUMBERS["futex"]: go_idle_threads.futex}
+_OF_GO: dict[int, Handler] = {_NANOSLEEP: _sleep, _EPOLL_PWAIT: _poll}
+_GO_HANDLERS = SHORTCUT_HANDLERS | _OF_GO
+_LAZY_HANDLERS: dict[int, Handler] = {
+    **_GO_HANDLERS,
+    _EPOLL_PWAIT: _lazy_poll,
+    x86_64.NUMBERS["futex"]: go_idle_threads.futex,
+}

@@ -57,7 +57,7 @@ def _offering_shortcuts(handler: Handler) -> Handler:
     return handle
 
 
-SHORTCUT_HANDLERS = HANDLERS | {
+SHORTCUT_HANDLERS: dict[int, Handler] = HANDLERS | {
     NUMBERS[name]: _offering_shortcuts(HANDLERS[NUMBERS[name]])
     for name in ("read", "write", "recvfrom", "sendto", "getsockname", "getsockopt")
 }

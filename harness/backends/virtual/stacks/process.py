@@ -40,7 +40,7 @@ class StoppedProcess:
         """Shorter than ``size``, or empty, where the memory is not mapped."""
         try:
             return os.pread(self._memory, size, address)
-        except (OSError, OverflowError):
+        except OSError, OverflowError:
             return b""
 
     def words(self, address: int, count: int) -> tuple[int, ...]:

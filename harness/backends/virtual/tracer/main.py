@@ -129,7 +129,7 @@ def _enter_namespaces(calls: int, heartbeats: int, output: int) -> NoReturn:
     except (Disturbed, LimitExceeded, Unsupported) as error:
         connection.send(error)
         connection.poll(LAST_WAIT_S)
-    except (EOFError, ConnectionError):
+    except EOFError, ConnectionError:
         pass
     except KeyboardInterrupt:  # Ctrl-C does not reach this process group
         connection.send(Disturbed("the tracer received SIGINT from outside"))
@@ -183,7 +183,7 @@ def _serve(connection: Connection, heartbeats: int, claim: socket.socket) -> Non
     gc.enable()
     try:
         _answer_requests(connection, channel, simulation)
-    except (Disturbed, EOFError, LimitExceeded, Unsupported):
+    except Disturbed, EOFError, LimitExceeded, Unsupported:
         raise
     except Exception as error:
         number = errno.ENOMEM if isinstance(error, MemoryError) else getattr(error, "errno", None)

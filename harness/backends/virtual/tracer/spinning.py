@@ -71,7 +71,7 @@ def _find_loop(thread: Thread, longest: int) -> tuple[list[_Registers], list[_Re
     states: list[_Registers] = []
     for half in range(1, longest + 1):
         states += [step(thread), step(thread)]
-        if are_equal(states[0], states[half]) and all(map(are_equal, states, states[half:])):
+        if are_equal(states[0], states[half]) and all(map(are_equal, states, states[half:], strict=False)):
             steady = [first for first, second in zip(states, states[half:], strict=False) if first == second]
             if len(steady) >= _STEADY_SHARE * half:
                 return states[:half], steady

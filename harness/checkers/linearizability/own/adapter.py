@@ -33,7 +33,7 @@ def is_own(model: Model) -> bool:
     return bundled_bases == [Model]
 
 
-def adapter_for(model: Model, history: History) -> "Adapter":
+def adapter_for(model: Model, history: History) -> Adapter:
     """Raises UserError."""
     mistakes.check_definition(model)
     adapter = _PruningAdapter if overrides(model, "hopeless") else Adapter

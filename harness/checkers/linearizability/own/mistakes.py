@@ -18,6 +18,7 @@ from harness.checkers.linearizability.own.states import State
 from harness.checkers.linearizability.own.trial import Refusal, overrides, try_step
 from harness.checkers.linearizability.sequential import BUNDLED, RECORDED, Illegal, Model
 from harness.errors import UserError
+from harness.introspection import loads_constant, signature
 
 CONTRACT = 'return the next state, or Illegal("why") to reject the operation'
 HANDLE_UNKNOWN = "an operation without an answer has the result UNKNOWN: if op.pending, accept any result"
@@ -45,7 +46,7 @@ def check_definition(model: Model) -> None:
     if not overrides(model, "step") and not overrides(model, "check_history"):
         raise UserError(f"{place} has no method step(self, state, op); add it, and {CONTRACT}")
     try:
-        inspect.signature(model.step).bind("state", "op")
+        signature(model.step).bind("state", "op")
     except TypeError:
         raise UserError(f"{place}.step must take (self, state, op); op has f, key, value and result") from None
     if line := _discarded_rejection(model):
@@ -71,7 +72,7 @@ def _discarded_rejection(model: Model) -> int:
         try:
             lines, first_line = inspect.getsourcelines(method)
             tree = ast.parse(textwrap.dedent("".join(lines)))
-        except (OSError, SyntaxError):
+        except OSError, SyntaxError:
             continue
         for node in ast.walk(tree):
             match node:
@@ -184,9 +185,8 @@ def _find_return(model: Model, state: State, op: Op) -> _Return:
     if not positions:
         return _Return()
     line, offset = positions[-1]
-    *_, previous, last = (step for step in dis.get_instructions(code) if step.offset <= offset)
-    source = last if last.opname == "RETURN_CONST" else previous
-    is_constant = source.opname.endswith("_CONST") and source.argval is returned
+    *_, source, last = (step for step in dis.get_instructions(code) if step.offset <= offset)
+    is_constant = loads_constant(source, returned)
     is_spelled_out = any("None" in _text(code.co_filename, step) for step in (source, last))
     return _Return(line, is_constant, is_implicit=is_constant and returned is None and not is_spelled_out)
 

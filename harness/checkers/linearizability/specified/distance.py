@@ -31,7 +31,7 @@ def difference(expected: Any, actual: Any, *, is_ordered: bool = True) -> tuple[
     found = [*atoms(expected), *atoms(actual)]
     try:
         return 1 + min(abs(float(expected) - float(actual)), MAX_NUMERIC_DISTANCE), found
-    except (TypeError, ValueError, OverflowError):
+    except TypeError, ValueError, OverflowError:
         return 1 + len(found), found
 
 
@@ -48,5 +48,5 @@ def _list_difference(expected: list[Any], actual: list[Any], is_ordered: bool) -
         other = [text for text in other if text not in unshared]
         misplaced = set(pairwise(["", *one])) ^ set(pairwise(["", *other]))
         differing += sorted({text for pair in misplaced for text in pair if text})
-        size += len(misplaced) / 4 + sum(map(str.__ne__, one, other)) / (len(one) + 1)
+        size += len(misplaced) / 4 + sum(map(str.__ne__, one, other, strict=False)) / (len(one) + 1)
     return size, [atom for text in differing for atom in atoms(items[text])]

@@ -53,7 +53,7 @@ class Listings:
         if type(value) in (list, tuple, deque):
             try:
                 return list(map(self.origins.__getitem__, value))
-            except (KeyError, TypeError):  # not a flat list of unique values
+            except KeyError, TypeError:  # not a flat list of unique values
                 return chain.from_iterable(map(self._mentions, value))
         if isinstance(value, dict):
             return self._mentions(_contents(value))

@@ -56,7 +56,7 @@ class Timeline:
 
 
 class Thread(Timeline):
-    def __init__(self, process: "Process") -> None:
+    def __init__(self, process: Process) -> None:
         super().__init__()
         self.process = process
 
@@ -77,7 +77,7 @@ class Thread(Timeline):
 class Process(Timeline):
     rests = (Act.REST,)
 
-    def __init__(self, life: "Life", start: int) -> None:
+    def __init__(self, life: Life, start: int) -> None:
         super().__init__()
         self.life = life
         self.start = start
@@ -107,7 +107,7 @@ class Life(Timeline):
 class IdleTimes:
     """How long a process or a node has been at rest."""
 
-    def __init__(self, timelines: "Timelines", timeline: Process | Life) -> None:
+    def __init__(self, timelines: Timelines, timeline: Process | Life) -> None:
         self._rests = timeline.moments[timeline.rests[0]]
         ends = (min(timeline.end, timeline.first(_DOINGS, rest)) for rest in self._rests)
         durations_ns = (

@@ -44,7 +44,7 @@ class Printer:
     new_steps: int = 0
     is_shared: bool = False
     """Whether one of its threads prints for another agent too."""
-    neighbours: list["Printer"] = field(default_factory=list)
+    neighbours: list[Printer] = field(default_factory=list)
     """Those of the other agents in its processes."""
 
     def add_new_step(self, step: Step, write: int) -> None:

@@ -144,7 +144,7 @@ def _read_retest(output: Path) -> PlanRetest | None:
     try:
         printed = msgspec.json.decode(output.read_bytes())
         (retest,) = msgspec.convert(printed, RetestResult).plans
-    except (FileNotFoundError, ValueError, msgspec.DecodeError):
+    except FileNotFoundError, ValueError, msgspec.DecodeError:
         return None
     is_complete = printed["exit_code"] != EXIT_INTERRUPTED and retest.verdict is not Verdict.ERROR
     return retest if is_complete else None

@@ -3,7 +3,7 @@
 import io
 import json
 import zlib
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, NamedTuple, NoReturn
 
 import cbor2
@@ -17,6 +17,7 @@ from harness.failures.explaining.decoding.xml_rpc import read_xml_rpc
 
 MAX_BYTES = 1 << 16
 MAX_DEPTH = 16
+MAX_NESTING = 100
 MAX_VALUES = 64
 """The most values that may follow each other in one payload."""
 MAX_FIELD_NUMBER = 100
@@ -73,15 +74,11 @@ def decompressed(data: bytes) -> bytes:
 
 
 def _pickle_values(data: bytes) -> list[Any]:
-    value = read_pickle(data)
-    repr(value)  # raises RecursionError if it is nested too deeply to be shown
-    return [value]
+    return [read_pickle(data)]
 
 
 def _xml_rpc_values(data: bytes) -> list[Any]:
-    value = read_xml_rpc(data)
-    repr(value)  # as for a pickle
-    return [value]
+    return [read_xml_rpc(data)]
 
 
 def decode_unnamed(data: bytes) -> list[Any] | None:
@@ -94,9 +91,26 @@ def decode_unnamed(data: bytes) -> list[Any] | None:
 
 def _attempt(read: Callable[[bytes], list[Any]], data: bytes) -> list[Any] | None:
     try:
-        return read(data)
+        values = read(data)
     except _MALFORMED:
         return None
+    return None if _is_too_deep(values) else values
+
+
+def _is_too_deep(values: list[Any]) -> bool:
+    """The functions that show a value are recursive."""
+    level = values
+    for _ in range(MAX_NESTING):
+        level = [*_parts_of(value) for value in level]
+        if not level:
+            return False
+    return True
+
+
+def _parts_of(value: Any) -> Iterable[Any]:
+    if isinstance(value, dict):
+        return (*value, *value.values())
+    return value if isinstance(value, list | tuple | set | frozenset) else ()
 
 
 def _only(readings: list[list[Any]]) -> list[Any] | None:

@@ -45,7 +45,7 @@ Stamp = tuple[int, ...]
 def stamp_of(path: str) -> Stamp:
     try:
         status = os.lstat(path)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ()
     if not stat.S_ISREG(status.st_mode) and not stat.S_ISLNK(status.st_mode):
         return ()

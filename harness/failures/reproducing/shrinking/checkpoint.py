@@ -37,7 +37,7 @@ class ShrinkCheckpoint:
         """The saved plan and a new run of it; None if there is no such plan, or if it no longer fails in that way."""
         try:
             saved = msgspec.json.decode(self._path.read_bytes(), type=_Saved)
-        except (OSError, msgspec.DecodeError):
+        except OSError, msgspec.DecodeError:
             return None
         if saved.origin != self._origin:
             return None

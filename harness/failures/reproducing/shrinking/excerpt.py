@@ -133,7 +133,7 @@ class FailedRun:
         shifts_ns = [0] * len(faults) if warm_up_ns is None else shifts(faults, ends_ns, warm_up_ns)
         if same_nodes:
             faults = [self._in_aliases_of(faults[0].from_ns, fault) for fault in faults]
-        faults = list(map(moved, faults, shifts_ns))
+        faults = list(map(moved, faults, shifts_ns, strict=False))
         if same_nodes:
             faults = [_counted_from(faults[0].from_ns, fault) for fault in faults]
         quiet_ns = max((end - shift for end, shift in zip(ends_ns, shifts_ns, strict=True)), default=warm_up_ns or 0)

@@ -28,7 +28,7 @@ class Target(NamedTuple):
     consequences: tuple[Symptom, ...] = ()
 
     @classmethod
-    def of(cls, attempt: Attempt) -> "Target":
+    def of(cls, attempt: Attempt) -> Target:
         failure = attempt.failures[0]
         return cls(failure.symptom, tuple(filter(is_damage, failure.consequences)))
 

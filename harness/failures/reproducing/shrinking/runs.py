@@ -6,7 +6,6 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from pathlib import Path
-from typing import TypeVar
 
 from harness.failures.reproducing.runner import Attempt, Runner, Tactics
 from harness.failures.reproducing.shrinking.clock import ShrinkClock
@@ -14,8 +13,6 @@ from harness.failures.reproducing.trials import Trials
 from harness.record.results import Verdict
 from harness.temporary import TemporaryDirectory
 from nemesis.plan import Plan, PlanError, validate
-
-T = TypeVar("T")
 
 
 class ShrinkRuns:
@@ -64,7 +61,7 @@ class ShrinkRuns:
     def jobs(self) -> int:
         return self._trials.jobs
 
-    def batches(self, items: Iterable[T]) -> Iterator[list[T]]:
+    def batches[T](self, items: Iterable[T]) -> Iterator[list[T]]:
         """One item for each job at a time. They are taken lazily, because taking one may charge the budget."""
         remaining = iter(items)
         while batch := list(itertools.islice(remaining, self._trials.jobs)):

@@ -7,8 +7,6 @@ the *effects* in its answers: file changes go to the disk model (``disk.py``), a
 Time, the network and SIGSTOP are not real: a paused agent simply gets no requests.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Sequence
@@ -30,6 +28,7 @@ from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation
 from harness.paxos.system import AgentSpec
 from nemesis.backend_interface import Evidence
 from nemesis.plan import Plan
+from paxos_impl.ipc.forking import forking
 from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.messages import AnyMessage
 from paxos_impl.parts import CORRECT, Parts
@@ -167,7 +166,8 @@ class LockstepProcess(SimulatedProcess):
         others = [near, *(other.link for other in self.lockstep.lockstep_processes() if other.link is not None)]
         draw = Random(f"{self.seed}/agent/{self.id}/{self.incarnation}").random
         parent = os.getpid()
-        self.pid = os.fork()
+        with forking():
+            self.pid = os.fork()
         if self.pid == 0:
             run_in_child(
                 parent, self.config, self.incarnation, self.parts, draw, self.lockstep_disk.directory, far, others

@@ -256,7 +256,7 @@ class ProcessesBackend(RealTimeBackend[ProcessNode]):
         assert self._proxy is not None
         try:
             self._proxy.order(address, *content)
-        except (queue.Full, EOFError):
+        except queue.Full, EOFError:
             raise self._error("the message proxy (switchboard) has exited or is stuck") from None
 
     def client_totals(self) -> dict[str, int] | None:

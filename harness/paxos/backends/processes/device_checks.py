@@ -90,7 +90,7 @@ class _Reading(NamedTuple):
     latest_ns: int
 
     @classmethod
-    def of(cls, node: ProcessNode) -> "_Reading":
+    def of(cls, node: ProcessNode) -> _Reading:
         tries = [cls(time.monotonic_ns(), node.panel.now_ns(), time.monotonic_ns()) for _ in range(3)]
         return min(tries, key=lambda reading: reading.latest_ns - reading.earliest_ns)
 

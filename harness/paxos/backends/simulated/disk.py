@@ -12,8 +12,6 @@ synced data, or wrong data from a read. The *marker* is a small file with which 
 data.
 """
 
-from __future__ import annotations
-
 import errno
 from collections import deque
 from collections.abc import Callable

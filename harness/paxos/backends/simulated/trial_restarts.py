@@ -91,7 +91,7 @@ class TrialRestarts:
             node.start(now_ns)
         except NOT_THE_TESTED_CODE:
             raise
-        except (Exception, SystemExit):
+        except Exception, SystemExit:
             return True
         finally:
             TrialRestarts.under_way = False

@@ -144,7 +144,7 @@ class _Reader:
     def _of_function(self, function: FunctionType) -> str:
         try:
             tree = ast.parse(textwrap.dedent(inspect.getsource(function.__code__)))
-        except (OSError, SyntaxError):  # generated code, or a lambda within a statement of several lines
+        except OSError, SyntaxError:  # generated code, or a lambda within a statement of several lines
             code = function.__code__
             return self.text([code.co_code, code.co_names, code.co_consts])
         if function.__name__ == "<lambda>":

@@ -178,7 +178,7 @@ class Project:
         return self._load(files, own_folder, depth + 1)
 
     def _in_long_syntax(self, document: dict[str, Any], folder: Path) -> dict[str, Any]:
-        rewritten = document | {"services": {}}
+        rewritten: dict[str, Any] = document | {"services": {}}
         services = as_mapping(document.get("services"))
         for name in services:
             with self.about(name):

@@ -34,7 +34,7 @@ class Usage(NamedTuple):
     """The Compose files from which it reads secrets."""
 
     @staticmethod
-    def empty() -> "Usage":
+    def empty() -> Usage:
         return Usage(set(), {}, {}, set(), set())
 
 

@@ -49,7 +49,7 @@ def cached(digest: str) -> Unpacked | None:
     try:
         config = msgspec.json.decode((entry / "config.json").read_bytes(), type=Config)
         os.utime(entry / "config.json")
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return None
     return Unpacked(digest, entry / "root", config) if (entry / "root").is_dir() else None
 

@@ -9,7 +9,6 @@ A layer is a tar file. It deletes files of earlier layers with *whiteouts*: an e
 
 import errno
 import gzip
-from compression import zstd
 import hashlib
 import os
 import posixpath
@@ -17,8 +16,9 @@ import re
 import shutil
 import stat
 import tarfile
+from compression import zstd
 from pathlib import Path
-from typing import IO, Any, Self
+from typing import IO, Any
 
 from harness.errors import UserError
 
@@ -58,7 +58,7 @@ class Budget:
         if chosen:
             try:
                 self._left, self._limit = int(float(chosen) * 2**30), f"{chosen} GB"
-            except (ValueError, OverflowError):
+            except ValueError, OverflowError:
                 raise ImageError(f"{LIMIT_VARIABLE}={chosen} is not a number of gigabytes") from None
         elif archive_bytes is not None and archive_bytes * EXPANSION_MAX < self._left:
             self._left = max(EXPANSION_FREE_BYTES, archive_bytes * EXPANSION_MAX)
@@ -76,12 +76,11 @@ class Budget:
 class Header(tarfile.TarInfo):
     """A tar header with a size limit, because ``tarfile`` reads long names and extended headers into memory."""
 
-    @classmethod
-    def frombuf(cls, buf: bytes | bytearray, encoding: str, errors: str) -> Self:
-        header = super().frombuf(buf, encoding, errors)
-        if header.size < 0 or (header.type in _METADATA_TYPES and header.size > METADATA_BYTES_MAX):
-            raise ImageError(f"it has a tar header that declares {header.size:,} bytes")
-        return header
+    def _proc_member(self, archive: tarfile.TarFile) -> Any:
+        """``tarfile`` leaves this hook to its subclasses. It is called before a header's data is read."""
+        if self.size < 0 or (self.type in _METADATA_TYPES and self.size > METADATA_BYTES_MAX):
+            raise ImageError(f"it has a tar header that declares {self.size:,} bytes")
+        return super()._proc_member(archive)  # type: ignore[misc]
 
 
 def resolve_in(root: Path, path: str) -> Path:

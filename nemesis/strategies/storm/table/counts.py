@@ -3,8 +3,6 @@
 Counts can be added up, so parallel runs can share one table.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import msgspec

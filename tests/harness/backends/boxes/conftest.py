@@ -4,8 +4,6 @@ Starting boxes costs more than most tests. So the tests of a module share one cl
 unused ``node``. A test that needs another system, or that affects the whole cluster, calls ``start``.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path

@@ -4,8 +4,6 @@
 to a file and syncs it, ``jot`` forgets the sync. Below: what a test asks it from the clients' box.
 """
 
-from __future__ import annotations
-
 import mmap
 import os
 import socket

@@ -1,7 +1,5 @@
 """A harness to be killed: ``python -m tests.harness.backends.boxes.endless_run FOLDER`` runs until then."""
 
-from __future__ import annotations
-
 import random
 import sys
 from pathlib import Path

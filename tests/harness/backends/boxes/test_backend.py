@@ -1,7 +1,5 @@
 """Any program in boxes: started, asked, killed, restarted."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

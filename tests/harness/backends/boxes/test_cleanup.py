@@ -1,7 +1,5 @@
 """Whatever moment the harness is killed at: no process, mount, device or folder of its boxes is left."""
 
-from __future__ import annotations
-
 import os
 import random
 import signal

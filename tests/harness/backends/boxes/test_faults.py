@@ -1,7 +1,5 @@
 """Faults of a boxed program: its power, its disk, its links, its processes."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.systems.system import Node

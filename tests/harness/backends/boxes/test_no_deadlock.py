@@ -1,7 +1,5 @@
 """No wait of the scheduler depends on a disk that it holds, and closing is possible in every state."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """What a node's program sees of its machine, asked through a shell."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

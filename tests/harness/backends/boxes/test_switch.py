@@ -1,7 +1,5 @@
 """The switch between boxes, with a socket in place of its device: no box is needed."""
 
-from __future__ import annotations
-
 import select
 import socket
 import threading

@@ -1,7 +1,5 @@
 """Moments that triggers wait for: writes and syncs, at which the disk stands still, and lines of the program's output."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

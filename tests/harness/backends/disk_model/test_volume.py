@@ -1,7 +1,5 @@
 """What is remembered of unsynced changes stays within bounds, and what does not fit counts as written by the kernel."""
 
-from __future__ import annotations
-
 import random
 import stat
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What a node writes outside its folder. Each test builds a make-believe host in a mount namespace of its own."""
 
-from __future__ import annotations
-
 import errno
 import os
 import stat

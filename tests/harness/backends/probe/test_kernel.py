@@ -1,7 +1,5 @@
 """The probe reports what a machine forbids, with advice."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

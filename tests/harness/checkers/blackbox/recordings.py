@@ -1,7 +1,5 @@
 """Writes small run directories of a three-node system by hand. Times are seconds since the load began."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

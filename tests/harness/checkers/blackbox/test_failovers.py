@@ -1,7 +1,5 @@
 """The verdict counts failovers, and says so if there was none."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

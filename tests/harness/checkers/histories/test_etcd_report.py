@@ -1,7 +1,5 @@
 """Reports of etcd's robustness tests: what a request does to each key."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

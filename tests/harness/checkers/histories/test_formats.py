@@ -1,7 +1,5 @@
 """Reading, checking and exporting the histories of other tools, and the messages for malformed files."""
 
-from __future__ import annotations
-
 import io
 import json
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Input beyond a limit is refused with exit code 2, and cannot inject terminal control sequences."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import json

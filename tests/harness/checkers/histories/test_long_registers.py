@@ -1,7 +1,5 @@
 """The fast path for long register histories agrees with the general path, or falls back to it."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Property tests: a history reads the same in every format, and a corrupted file is read or refused with a message."""
 
-from __future__ import annotations
-
 import csv
 import io
 import json

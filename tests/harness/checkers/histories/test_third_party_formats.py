@@ -1,7 +1,5 @@
 """The notations of custom harnesses, Maelstrom, Elle and Porcupine, each with a correct and a wrong history."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

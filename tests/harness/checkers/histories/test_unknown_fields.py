@@ -1,7 +1,5 @@
 """Custom record formats: a field is either understood, or the file is refused with the option that resolves it."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Histories as users bring them: tables, custom records, store folders, logs, and files saved on Windows."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import tarfile

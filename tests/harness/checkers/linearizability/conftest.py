@@ -1,7 +1,5 @@
 """Random small histories over every model, and the slow but obvious way to judge them."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from typing import Any

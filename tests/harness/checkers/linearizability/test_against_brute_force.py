@@ -1,7 +1,5 @@
 """Every engine against a brute-force checker, on small random histories of all models."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from typing import Any

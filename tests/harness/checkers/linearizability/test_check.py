@@ -1,7 +1,5 @@
 """The verdict, rule, operations and reasons for small example histories."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

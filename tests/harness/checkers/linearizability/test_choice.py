@@ -1,7 +1,5 @@
 """Which model is inferred for a history, and what is reported if two fit."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """All engines accept long legal histories, and agree on them after one result is changed."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """FIFO queues with dequeues that never returned, and so may or may not have taken a value."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """No shrinking rule makes a legal history illegal."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 

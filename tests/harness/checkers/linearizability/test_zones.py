@@ -1,7 +1,5 @@
 """Compare-and-set chains that are too long for brute force, with their operations in any order."""
 
-from __future__ import annotations
-
 import itertools
 from random import Random
 

@@ -1,7 +1,5 @@
 """Faults that took effect, and faults that did not: no pass without evidence."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Random small executions of transactions, and the slow but obvious way to judge them at each level."""
 
-from __future__ import annotations
-
 import itertools
 import random
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Every isolation level against a brute-force checker, on seeded random histories."""
 
-from __future__ import annotations
-
 from collections import Counter
 from functools import cache
 from typing import Any

@@ -1,7 +1,5 @@
 """For each anomaly: a history that shows it, the level that it violates, and its explanation."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

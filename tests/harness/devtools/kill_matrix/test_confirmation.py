@@ -1,7 +1,5 @@
 """Failures found in the simulator are shrunk and confirmed on real processes."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The kill matrix as a Markdown page."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

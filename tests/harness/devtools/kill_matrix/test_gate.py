@@ -1,7 +1,5 @@
 """The gate of the kill matrix: how many schedules it allows, and what fails it."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.devtools.kill_matrix import likely_seeds

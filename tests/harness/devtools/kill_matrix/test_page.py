@@ -1,7 +1,5 @@
 """The kill-matrix page: made from the recorded rows alone, with what the registry knows of each bug."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Comparing the default strategy with a Jepsen-style nemesis."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

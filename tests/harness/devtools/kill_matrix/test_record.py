@@ -1,7 +1,5 @@
 """Reading and updating the recorded kill matrix."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

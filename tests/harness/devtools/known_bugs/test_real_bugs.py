@@ -1,7 +1,5 @@
 """The known bugs of real systems: their rows, resuming the record, the CI check and the page."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from types import SimpleNamespace

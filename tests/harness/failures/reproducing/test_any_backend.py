@@ -1,7 +1,5 @@
 """Campaigns and shrinking on a backend that records, here a stand-in whose verdict is a function of the plan."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import random

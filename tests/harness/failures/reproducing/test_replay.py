@@ -1,7 +1,5 @@
 """Replay: as recorded or not, in every backend; the exit codes say which."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

@@ -1,7 +1,5 @@
 """Shrinking: smaller, the same rule, clean code passes, and a test that fails is left behind."""
 
-from __future__ import annotations
-
 import runpy
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """From a campaign in virtual time to a regression test, with a real program."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

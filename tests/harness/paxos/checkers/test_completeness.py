@@ -1,7 +1,5 @@
 """The order of the record: causes come before their effects, or the record cannot be used."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import msgspec

@@ -1,7 +1,5 @@
 """When a node's unplanned exit is a violation, is excused, or is inconclusive."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The end of a run: what it must reject, and near misses it must accept."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

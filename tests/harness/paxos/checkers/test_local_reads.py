@@ -1,7 +1,5 @@
 """Local reads may return old states, but only states that existed, and never older ones than before."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.paxos.checkers import local_reads

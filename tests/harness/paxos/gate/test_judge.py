@@ -218,7 +218,7 @@ def test_meters_import_only_released_modules():
         if file.name == "planted_bugs.py":
             continue  # it is imported on demand, and a base that cannot import it is not compared with
         tree = ast.parse(file.read_text())
-        tree.body = [node for node in tree.body if not ast.unparse(node).startswith("if TYPE_CHECKING:")]
+        tree.body = [node for node in tree.body if not getattr(node, "is_lazy", False)]
         imports = [node.module for node in ast.walk(tree) if isinstance(node, ast.ImportFrom)]
         ours = {name for name in imports if name.startswith(sources.PACKAGES)}
         assert {name for name in ours if not name.startswith("harness.paxos.meters")} <= IN_VERSION_0_3

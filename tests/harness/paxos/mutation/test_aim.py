@@ -1,7 +1,5 @@
 """A bug in an optional rule gets plans that use this rule, in whatever file it stands."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

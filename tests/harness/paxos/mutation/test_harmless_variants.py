@@ -1,7 +1,5 @@
 """Harmless changes to the protocol break no rule, so the oracles do not depend on implementation details."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The kill matrix: what counts as a kill, resuming, rounds and exit codes."""
 
-from __future__ import annotations
-
 from concurrent.futures import BrokenExecutor, Executor, Future
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Counting the calls of a planted bug's methods, without affecting the run."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

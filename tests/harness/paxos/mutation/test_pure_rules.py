@@ -1,7 +1,5 @@
 """The correct method is called for comparison only if it has no side effects."""
 
-from __future__ import annotations
-
 import dataclasses
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What an acceptor has sent it still knows after a restart, and a promise reports all votes."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The online oracles together."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

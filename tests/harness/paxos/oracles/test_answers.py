@@ -1,7 +1,5 @@
 """The oracle for replies to clients."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.record.rows import Command

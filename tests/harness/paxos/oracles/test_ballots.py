@@ -1,7 +1,5 @@
 """Ballots: what a node may do with them, before and after a restart."""
 
-from __future__ import annotations
-
 from tests.harness.checkers.conftest import Trace, X, Y
 
 

@@ -1,7 +1,5 @@
 """A learner that has a chosen value sends it to those that ask."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.harness.checkers.conftest import Trace, X

@@ -1,7 +1,5 @@
 """Memory damage is detected and repaired, without false alarms, and a damaged node serves no clients."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.paxos.oracles.checksums import Checksums

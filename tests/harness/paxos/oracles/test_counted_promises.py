@@ -1,7 +1,5 @@
 """A leader has received every promise that it counts, with all pages."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.harness.checkers.conftest import Trace

@@ -1,7 +1,5 @@
 """A node that takes a value as chosen has received the votes for it, or has voted for it itself."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Learners agree, apply in order, and come to the same results and states."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

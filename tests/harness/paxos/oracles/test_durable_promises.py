@@ -1,7 +1,5 @@
 """Promises and ballots are durable before they are sent, or counted."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.harness.checkers.conftest import Trace, X

@@ -1,7 +1,5 @@
 """A value is chosen when a quorum of votes is durable, not when it is written."""
 
-from __future__ import annotations
-
 import dataclasses
 from typing import Any
 

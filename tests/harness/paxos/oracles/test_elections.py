@@ -1,7 +1,5 @@
 """Who may become candidate, who may grant a pre-vote, and who waits too long."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

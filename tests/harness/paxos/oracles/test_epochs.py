@@ -1,7 +1,5 @@
 """A command that is bound to an epoch is executed in that epoch or not at all."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

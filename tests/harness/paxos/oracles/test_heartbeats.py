@@ -1,7 +1,5 @@
 """What leaders say in their heartbeats is true."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.harness.checkers.conftest import Trace, X, Y, Z

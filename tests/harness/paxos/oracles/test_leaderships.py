@@ -1,7 +1,5 @@
 """Where phase 1 begins, and slots that a leader leaves open."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.harness.checkers.conftest import Trace, X, Y, Z

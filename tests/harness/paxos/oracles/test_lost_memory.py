@@ -1,7 +1,5 @@
 """A node that has lost its promises must abstain, and no other node may."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.harness.checkers.conftest import Trace, X

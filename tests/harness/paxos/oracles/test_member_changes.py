@@ -1,7 +1,5 @@
 """Member changes: each rule has a history that it rejects, and a similar one that it accepts."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

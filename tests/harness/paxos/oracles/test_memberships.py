@@ -1,7 +1,5 @@
 """A node that lost its disk rejoins only by decree, for later slots, and with new promises."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.record.rows import Command

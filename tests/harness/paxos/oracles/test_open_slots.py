@@ -1,7 +1,5 @@
 """Slots in flight at a leader."""
 
-from __future__ import annotations
-
 from tests.harness.checkers.conftest import Trace, X, Y, Z
 
 

@@ -1,7 +1,5 @@
 """Promises: when acceptors may give them, and when they make a leader."""
 
-from __future__ import annotations
-
 from tests.harness.checkers.conftest import Trace, X, Y
 
 

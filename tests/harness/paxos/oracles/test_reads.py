@@ -1,7 +1,5 @@
 """Reads that take no slot."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.paxos.oracles.all_oracles import OnlineOracles

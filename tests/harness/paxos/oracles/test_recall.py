@@ -1,7 +1,5 @@
 """What an agent would forget in a power cut, compared with what it has sent and what is chosen."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A vote that was missing after one restart must not reappear after another."""
 
-from __future__ import annotations
-
 from tests.harness.checkers.conftest import Trace, X, Y
 
 

@@ -1,7 +1,5 @@
 """Each coverage point is reached by its scenario, and not by a near miss."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.paxos.oracles.situations import SITUATIONS

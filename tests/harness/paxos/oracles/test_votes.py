@@ -1,7 +1,5 @@
 """Votes: what may be proposed and voted, what may be learned from it, and which votes may be lost."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

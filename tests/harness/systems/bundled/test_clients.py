@@ -1,7 +1,5 @@
 """A bundled client reports success only when the server has confirmed it in full. The server here is a script of bytes."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """MongoDB, Patroni and ovsdb-server each have a configuration that the default strategy breaks, and one that it does not."""
 
-from __future__ import annotations
-
 import importlib.util
 import shutil
 from pathlib import Path

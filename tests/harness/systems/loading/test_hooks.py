@@ -1,7 +1,5 @@
 """The optional hooks of a system file, as every backend sees them."""
 
-from __future__ import annotations
-
 import os
 import textwrap
 from pathlib import Path

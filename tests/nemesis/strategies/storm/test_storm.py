@@ -1,7 +1,5 @@
 """The default strategy for users' systems, on a model of a cluster with a leader."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection
 from contextlib import contextmanager

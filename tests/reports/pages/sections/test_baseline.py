@@ -1,7 +1,5 @@
 """A run beside its baseline: the figures of both, and whether they ran the same plan."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

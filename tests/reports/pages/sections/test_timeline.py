@@ -1,7 +1,5 @@
 """The data embedded in the page: sampled operations, fault lanes, the agreement grid and leaderships."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Callable

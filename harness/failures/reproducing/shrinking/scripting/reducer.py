@@ -12,7 +12,6 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace as changed
 from itertools import chain, islice
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -40,7 +39,6 @@ MAX_CLASSES = 6
 """How many operations, and how many values, are tried as a class."""
 SAMPLE = 4
 NO_SCRIPT = "the operations were not shrunk"
-T = TypeVar("T")
 
 
 class CallReducer:
@@ -277,7 +275,7 @@ def _cited(draft: Draft) -> list[tuple[str, str]]:
     return [(call.operation, call.key) for call in draft.source.proof]
 
 
-def _chunks(items: Sequence[T], few: int = guesses.FEW_CALLS) -> Iterator[Sequence[T]]:
+def _chunks[T](items: Sequence[T], few: int = guesses.FEW_CALLS) -> Iterator[Sequence[T]]:
     """Halves, quarters and so on, down to single items. A few items are only taken singly."""
     size = len(items) // 2 if len(items) > few else 1
     while size:

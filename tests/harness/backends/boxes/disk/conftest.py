@@ -7,8 +7,6 @@ def test_something(tmp_path):
     disk.control.power_cut("lost", "seed")      # and the harness
 """
 
-from __future__ import annotations
-
 import functools
 import os
 import signal

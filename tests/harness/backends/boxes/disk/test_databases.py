@@ -1,7 +1,5 @@
 """Well-known databases, as they are, keep all acknowledged writes through power cuts of our disk; without syncs they do not."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import socket
@@ -104,7 +102,7 @@ def when_ready(ask: Callable[[], int], server: subprocess.Popen[bytes]) -> int:
     while True:
         try:
             return ask()
-        except (OSError, ValueError):
+        except OSError, ValueError:
             assert server.poll() is None, "the server ended by itself"
             assert time.monotonic() < until, "the server does not answer"
             time.sleep(0.05)

@@ -1,7 +1,5 @@
 """Faults of a disk, as a program sees them, and the moments at which the power can be cut."""
 
-from __future__ import annotations
-
 import errno
 import mmap
 import os

@@ -1,7 +1,5 @@
 """Corners in which the disk must behave as ext4 and xfs do."""
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import mmap

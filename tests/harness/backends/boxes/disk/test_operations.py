@@ -1,7 +1,5 @@
 """A program finds on our disk what it knows of any other: each operation once, through a real mount."""
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import errno

@@ -1,7 +1,5 @@
 """Random operations do to our disk what they do to a real folder, and a power cut leaves only what a disk may be left with."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import random

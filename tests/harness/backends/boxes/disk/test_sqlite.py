@@ -1,7 +1,5 @@
 """A database that does its syncs right survives power cuts at every write and every sync; one that leaves them out does not."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import sqlite3

@@ -1,7 +1,5 @@
 """Models with their own invariants: the histories that each accepts, and those that it rejects by which rule."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Lockstep: the simulator's loop steps real processes with real logs, and the digest is the simulator's."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """The launcher: the parent of a run's processes."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The panel: the memory that an agent's process shares with its supervisor."""
 
-from __future__ import annotations
-
 from collections import deque
 from itertools import combinations_with_replacement
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """The switchboard, in a thread of the test: routing, link faults, and receivers that are stopped, dead or new."""
 
-from __future__ import annotations
-
 import queue
 import socket
 import threading

@@ -1,7 +1,5 @@
 """The monitor in a real agent's process holds it at a watched event, so that a fault can strike exactly there."""
 
-from __future__ import annotations
-
 import time
 from types import SimpleNamespace
 from unittest.mock import Mock

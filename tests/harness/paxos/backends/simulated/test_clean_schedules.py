@@ -4,8 +4,6 @@ One in a hundred is run twice, and must give the same digest. The nightly part `
 schedules, under new seeds.
 """
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from typing import Any

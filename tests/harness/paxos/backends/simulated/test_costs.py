@@ -1,7 +1,5 @@
 """If a plan names costs, size takes time: on links, in the agents' processors and at syncs."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

@@ -1,7 +1,5 @@
 """The devices of the simulator, one by one: loop, clock, disk, network."""
 
-from __future__ import annotations
-
 import copy
 from random import Random
 from typing import Any

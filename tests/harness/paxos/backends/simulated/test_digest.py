@@ -1,7 +1,5 @@
 """Equal plans give equal digests: in other processes, under other hash seeds, on other versions of Python, recorded or not."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """A dead member is replaced under load: in the simulator, and with real processes moved step by step."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.paxos.backends.lockstep.simulation import run_in_lockstep

@@ -1,7 +1,5 @@
 """The fault ``rot``: an entry in the memory of a replica changes, and whoever reads it before that is noticed is misled."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Correct behaviour that looks like a broken rule, because of old messages, restarts, stops or slow disks."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

@@ -1,7 +1,5 @@
 """A page ends with the value that fills it."""
 
-from __future__ import annotations
-
 from harness.paxos.backends.simulated.pages import excess
 from paxos_impl.messages import Command, Learn, PastVote, Promise, SnapshotPage
 

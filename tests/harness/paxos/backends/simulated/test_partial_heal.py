@@ -1,7 +1,5 @@
 """Healing only a majority: what is broken stays so, and the others owe progress without it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

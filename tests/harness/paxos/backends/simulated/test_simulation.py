@@ -1,7 +1,5 @@
 """The simulator: what each fault does to the cluster, and that it happens where the plan says."""
 
-from __future__ import annotations
-
 from itertools import product
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Trial restarts find the moment for a power cut, and leave the run as it was."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

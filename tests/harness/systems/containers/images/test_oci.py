@@ -5,9 +5,9 @@ import json
 import random
 import signal
 import tarfile
+from compression import zstd
 
 import pytest
-from compression import zstd
 
 from harness.systems.containers.images.cache import obtain
 from harness.systems.containers.images.formats import ARCHITECTURE

@@ -6,10 +6,10 @@ import os
 import random
 import shutil
 import tarfile
+from compression import zstd
 from contextlib import suppress
 
 import pytest
-from compression import zstd
 
 from harness.systems.containers.images import cache as image_cache
 from harness.systems.containers.images.cache import cached, obtain
