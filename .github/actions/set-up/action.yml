@@ -9,6 +9,9 @@ runs:
         python-version: "3.15"
         cache: pip
         cache-dependency-path: constraints.txt
+    - uses: actions/setup-node@v6
+      with:
+        node-version: "26"
     - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       shell: bash
     - uses: mamba-org/setup-micromamba@v3

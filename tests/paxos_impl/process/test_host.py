@@ -166,7 +166,7 @@ def test_deeply_nested_argument_is_refused(alone: Alone, depth: int) -> None:
     gc.collect()  # the finalizers of earlier tests' clients would fail if they ran at the recursion limit
     command = msgspec.msgpack.encode([[1, [CLIENT, 1, alone.session, "cas", "k", "v", 0]]])
     alone.queue.put(HEAD.pack(FIRST_CLIENT_ADDRESS, 0, 1, 1, 0) + command[:-1] + b"\x91" * depth + b"\xc0")
-    assert alone.ask(Command(CLIENT, 1, alone.session, "read", "k")).status == MALFORMED
+    assert alone.answer().status == MALFORMED
     assert alone.ask(Command(CLIENT, 2, alone.session, "read", "k")).status == OK
 
 
