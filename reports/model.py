@@ -5,6 +5,8 @@
 * An *agent* is a node of the built-in Paxos. A fault has *landed* if there is evidence that it took effect.
 """
 
+from __future__ import annotations  # a class's fields would otherwise load the lazy imports
+
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress

@@ -18,6 +18,7 @@ ALWAYS_ALLOWED = [
     ("test_compare.py", "no git repository"),
     ("test_earlier_releases.py|test_stored_files.py", "no history"),
     ("test_digest.py", "no other interpreter|lacks what the simulator needs"),
+    ("test_shortcuts.py", "the distribution has another version"),
     ("test_cpython.py", "CPython's tests are not installed"),
     ("test_starts.py.*rabbitmq-boxes", "its own Erlang port mapper"),
     # A case that does not apply

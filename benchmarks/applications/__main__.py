@@ -2,7 +2,7 @@
 
 A bug counts if the first finding has its symptom, and comes within the budget. It needs node, npm, redis-server,
 PostgreSQL and MariaDB, and installs the libraries below build/. The campaigns are kept in store/applications/.
-pg-boss needs Node.js 26.
+pg-boss needs Node.js.
 """
 
 import re

@@ -3,6 +3,8 @@
 rich is imported only to draw a frame, which keeps commands quick to start.
 """
 
+from __future__ import annotations  # a class's fields would otherwise load the lazy imports
+
 import sys
 import time
 from collections.abc import Sequence

@@ -1,5 +1,7 @@
 """Collects the images of a run. Beside the disks, an image needs what the harness knew at its moment."""
 
+from __future__ import annotations  # a class's fields would otherwise load the lazy imports
+
 import pickle
 from collections.abc import Iterator
 from contextlib import contextmanager

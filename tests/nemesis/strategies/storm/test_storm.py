@@ -4,15 +4,17 @@ from collections import defaultdict
 from collections.abc import Callable, Collection
 from contextlib import contextmanager
 from itertools import pairwise
-from typing import Any
+from typing import Any, get_protocol_members
 from unittest.mock import patch
 
 import pytest
 
 from nemesis.backend_interface import AgentView, LinkRule
 from nemesis.faults import KINDS, Fault
+from nemesis.faults.interference import InterferenceHost
+from nemesis.faults.processes import ProcessHost
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, PlanError, Storm, SystemUsed, validate
-from nemesis.scheduling.chained_scheduler import ChainedScheduler
+from nemesis.scheduling.chained_scheduler import ChainedScheduler, LeaderHost
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
 from nemesis.strategies.storm import selection
@@ -32,7 +34,16 @@ ACTIONS = ("compact", "remove", "add")
 TICK_NS = 20 * MILLISECOND
 
 
-class Model:
+def accept(*arguments, **options):
+    return {}
+
+
+def accepting(*protocols):
+    """``isinstance`` does not ask ``__getattr__`` for the methods of a protocol."""
+    return type("Accepting", (), {name: accept for protocol in protocols for name in get_protocol_members(protocol)})
+
+
+class Model(accepting(InterferenceHost, ProcessHost, LeaderHost)):
     """A leader that has been down, paused or cut off for ``failover_ns`` is replaced by the first healthy node."""
 
     observer_for: Any = None
@@ -59,7 +70,7 @@ class Model:
 
     def __getattr__(self, name: str) -> Callable[..., dict[str, Any]]:
         """Every other fault is accepted and changes nothing."""
-        return lambda *arguments, **options: {}
+        return accept
 
     def now_ns(self) -> int:
         return self.now

@@ -31,7 +31,7 @@ class Host:
     def add_files(self, name):
         """A reboot removes only files that are new, so some must appear while the node runs."""
         self.assert_unchanged()
-        for directory in list(self.path.glob("**")):
+        for directory in list(self.path.glob("**/")):
             (directory / name).write_text("host")
         self._expected = self._state()
 
