@@ -5,7 +5,7 @@
 * An *agent* is a node of the built-in Paxos. A fault has *landed* if there is evidence that it took effect.
 """
 
-from __future__ import annotations  # a class's fields would otherwise load the lazy imports
+from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
@@ -14,12 +14,11 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import repeat
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 import numpy as np
 import numpy.typing as npt
-lazy import pandas as pd
 
 from harness.checkers.case import Case
 from harness.checkers.recorded.availability import UNMEASURED, service_level_of
@@ -44,7 +43,11 @@ from nemesis.plan.clockless_steps import STEP_NOTE
 from reports.figures.palette import DEVICE_COLOURS
 from reports.protocol import Protocol
 from reports.statistics import Floats, windowed_counts
-lazy from harness.record.terms import Term
+
+if TYPE_CHECKING:  # a dataclass would load a lazy import of a field's type
+    import pandas as pd
+
+    from harness.record.terms import Term
 
 DAMAGE_ERRORS = (OSError, ValueError, LookupError, msgspec.MsgspecError)
 """A damaged file must not stop a report."""

@@ -3,21 +3,24 @@
 rich is imported only to draw a frame, which keeps commands quick to start.
 """
 
-from __future__ import annotations  # a class's fields would otherwise load the lazy imports
+from __future__ import annotations
 
 import sys
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-
-lazy from rich.console import RenderableType
-lazy from rich.text import Text
+from typing import TYPE_CHECKING
 
 from harness.commands.control_characters import one_line
 from harness.runs.progress import PHASES
 from harness.text.times import clock
-lazy from harness.api.listener import Work
-lazy from harness.runs.progress import Status
+
+if TYPE_CHECKING:  # a dataclass would load a lazy import of a field's type
+    from rich.console import RenderableType
+    from rich.text import Text
+
+    from harness.api.listener import Work
+    from harness.runs.progress import Status
 
 LABEL_WIDTH = 11
 LONGEST_BAR = 40
