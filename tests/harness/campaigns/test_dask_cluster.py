@@ -281,8 +281,13 @@ SCHEDULER_WITHOUT_HARNESS = """
 import asyncio, sys
 from distributed import Scheduler, Worker
 
+class Hider:
+    def find_spec(self, name, *_):
+        if name == "harness":
+            raise ModuleNotFoundError("No module named 'harness'", name=name)
+
 async def main():
-    sys.modules["harness"] = None
+    sys.meta_path.insert(0, Hider())
     local = {"host": "127.0.0.1", "dashboard": False, "dashboard_address": "127.0.0.1:0"}
     async with Scheduler(port=0, **local) as scheduler, Worker(scheduler.address, nthreads=1, **local):
         print(scheduler.address, flush=True)

@@ -129,7 +129,7 @@ def test_run_shows_the_cluster_and_leaves_a_clean_screen_after_ctrl_c(tmp_path):
         screen.wait_for("testing", "of 2:00", " leader", "r2 paused", "pause r2", "ok/s")
         screen.type("\x03")
         assert screen.finish() == 130
-    assert "interrupted" in screen.text
+    assert "INCONCLUSIVE  Interrupted;" in screen.text
     assert not any(leftover in screen.text for leftover in ("ok/s", "━", "^C", "\\u001b"))
 
 
