@@ -30,18 +30,38 @@ DENSE_VALUES = 120
 LONG_RUN_FACTOR = 2
 """After its first run, a campaign lets the episodes go on for longer, since each start of a cluster costs time."""
 DENSE_LOAD = "dense load"
-DENSE_SHARES = (0.25, 0.6, 0.25, 0.25, 0.6, 0.25, 0.25, 0.6, 0.25, 0.6, 0.25)
-"""Of the episodes of a run."""
+PERIOD_WITHIN = 11
+FIRST_LAGS = 4
+EPISODES_PER_LAG = 8
 THEME_PERIOD = 13
 IDLE_ABSENCE_NS = 130 * SECOND
-_LOADS = (LIGHT, LIGHT, HEAVY, DENSE, LIGHT, HEAVY, LIGHT)
 _UNDER_DENSE_FAULTS = {LIGHT: HEAVY, NOISY: HEAVY, HEAVY: BRISK}
 """A crash needs writes under way, and a takeover needs a backlog."""
-_CRASHES = (True, True, False)
 _LATE_CLIENT_SHARES = (0, 0.1, 0.1, 0.03) * 4 + (0.1,)
-_SERVICE_CRASHES = (True,) * 8 + (False,)
-"""Most mistakes above the log need a restart or a snapshot."""
 _FORMING = (False, False, True, False, False)
+
+
+class Turns(NamedTuple):
+    """What the runs get, in turn."""
+
+    loads: tuple[tuple[float, float], ...]
+    crashes: tuple[bool, ...]
+    dense_shares: tuple[float, ...]
+    """Of the episodes of a run. One with dense faults costs as much as several chains."""
+
+
+LOG_TURNS = Turns(
+    (LIGHT, DENSE, HEAVY, LIGHT, DENSE, HEAVY, LIGHT),
+    (True, True, False),
+    (0.1, 0.6, 0.1, 0.1, 0.1, 0.6, 0.1, 0.1, 0.1, 0.6, 0.1),
+)
+"""A run with a dense load is short, and only it leaves a deposed leader with more open entries than one message holds."""
+SERVICE_TURNS = Turns(
+    (LIGHT, LIGHT, HEAVY, DENSE, LIGHT, HEAVY, LIGHT),
+    (True,) * 8 + (False,),
+    (0.25, 0.6, 0.25, 0.25, 0.6, 0.25, 0.25, 0.6, 0.25, 0.6, 0.25),
+)
+"""Most mistakes above the log need a restart or a snapshot."""
 
 
 class Links(Enum):
@@ -132,15 +152,15 @@ def circumstances_of(program: Program, seed: int, *, is_first: bool = False) -> 
     def in_turn[T](choices: Sequence[T]) -> T:
         return choices[seed % len(choices)]
 
+    turns = _turns_of(program)
     links = in_turn(_LINKS)
     links = links if _is_possible(links, program) else Links.USUAL
-    load = in_turn(_LOADS)
+    load = in_turn(turns.loads)
     if links == Links.LOSSY and load != DENSE:  # a backlog would only cost time
         load = NOISY
     usual = Circumstances(
         load=load if load != DENSE or can_be_dense(program) else LIGHT,
-        has_crashes=in_turn(_SERVICE_CRASHES if program.has_clients else _CRASHES)
-        or program.scale.pace.removal == "kill",
+        has_crashes=in_turn(turns.crashes) or program.scale.pace.removal == "kill",
         links=links,
         forming_kinds=forming_kinds(program) if in_turn(_FORMING) else (),
         late_client_share=in_turn(_LATE_CLIENT_SHARES),
@@ -149,14 +169,18 @@ def circumstances_of(program: Program, seed: int, *, is_first: bool = False) -> 
         return _in_one_program(usual, program, seed)
     if not program.can_take_agents_away:
         return usual._replace(dense_share=1)
-    share = in_turn(DENSE_SHARES) if usual.has_crashes else 0
+    share = in_turn(turns.dense_shares) if usual.has_crashes else 0
     if share > 0.5 and can_be_dense(program):
         usual = usual._replace(load=_UNDER_DENSE_FAULTS.get(usual.load, usual.load))
     return usual._replace(dense_share=share)
 
 
+def _turns_of(program: Program) -> Turns:
+    return SERVICE_TURNS if program.has_clients else LOG_TURNS
+
+
 def _in_one_program(usual: Circumstances, program: Program, seed: int) -> Circumstances:
-    earlier, so_far = (runs * _runs_within(program) // len(DENSE_SHARES) for runs in (seed, seed + 1))
+    earlier, so_far = (runs * _runs_within(program) // PERIOD_WITHIN for runs in (seed, seed + 1))
     if so_far == earlier:
         return usual
     return usual._replace(load=DENSE if usual.is_dense else NOISY, turn_within=earlier)
@@ -175,8 +199,15 @@ def with_theme(usual: Circumstances, program: Program, seed: int, progress: Prog
         return Circumstances(IDLE, theme=theme)
     lags = lags_to_try(progress) if program.printed.skips_instances else []
     if LAGS[0] in lags:
-        return usual._replace(has_lags=True)
-    return Circumstances(BRISK, dense_share=DENSE_SHARES[0], theme=theme) if theme == Theme.LAGS and lags else usual
+        return usual._replace(has_lags=program.has_clients or _is_turn_of_lags(progress))
+    share = min(_turns_of(program).dense_shares)
+    return Circumstances(BRISK, dense_share=share, theme=theme) if theme == Theme.LAGS and lags else usual
+
+
+def _is_turn_of_lags(progress: Progress) -> bool:
+    """A lag costs as much as several chains, and a run that begins with one may have time for little else."""
+    lags = progress.played.get(lag_name(LAGS[0]), 0)
+    return lags < FIRST_LAGS or EPISODES_PER_LAG * lags < sum(progress.played.values())
 
 
 def lag_name(instances: int) -> str:
@@ -192,7 +223,7 @@ def lags_to_try(progress: Progress) -> list[int]:
 def _runs_within(program: Program) -> int:
     """In each period. The less the episodes can do, the more is left to chance."""
     if not program.can_take_agents_away:
-        return len(DENSE_SHARES)
+        return PERIOD_WITHIN
     if program.scale.needs_every_agent:
         return 5
     return 1 if program.printed.votes else 2

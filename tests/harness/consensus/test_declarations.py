@@ -144,9 +144,10 @@ def episodes_with(*lines, seeds=range(12)):
 @pytest.mark.slow
 def test_digests_are_compared_after_each_lag():
     assert not any(fault.kind == "verify" for faults in episodes_with() for fault in faults)
-    [faults] = episodes_with(DIGEST, seeds=[4])
-    lags = {fault.episode for fault in faults if "lags" in fault.scenario}
-    assert lags and {episode + 1 for episode in lags} <= {fault.episode for fault in faults if fault.kind == "verify"}
+    runs = episodes_with(DIGEST)
+    after_lags = {(run, one.episode + 1) for run, faults in enumerate(runs) for one in faults if "lags" in one.scenario}
+    verified = {(run, one.episode) for run, faults in enumerate(runs) for one in faults if one.kind == "verify"}
+    assert after_lags and after_lags <= verified
 
 
 @pytest.mark.slow

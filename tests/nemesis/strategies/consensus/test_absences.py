@@ -53,6 +53,14 @@ def test_each_period_has_the_themes_that_apply(printed, progress, expected):
     assert themes(Program(THREE_REPLICAS, SCALE, printed), progress, first_seed=2701) == expected
 
 
+@pytest.mark.parametrize(("lags", "chains", "has_lags"), [(3, 0, True), (6, 10, False), (6, 60, True)])
+def test_lags_leave_most_of_a_search_to_the_chains(lags, chains, has_lags):
+    played = {lag_name(LAGS[0]): lags, "stop at quorum": chains}
+    progress = Progress(runs=3, played=played, situations={skips_after(LAGS[0]): 1})
+    assert with_theme(Circumstances(), WITH_SNAPSHOTS, 0, progress).has_lags == has_lags
+    assert with_theme(Circumstances(), WITH_SNAPSHOTS._replace(has_clients=True), 0, progress).has_lags
+
+
 def test_no_theme_displaces_a_dense_load():
     dense = Circumstances(DENSE)
     assert all(with_theme(dense, WITH_SNAPSHOTS, seed, LATER) == dense for seed in range(THEME_PERIOD))
