@@ -18,7 +18,7 @@ DOCKER_RUN = f"""\
     --security-opt apparmor=unconfined \\
     --security-opt systempaths=unconfined \\
     --device {TUN} --device {FUSE} \\
-    -v "$PWD":/src -w /src python:3.13 bash"""
+    -v "$PWD":/src -w /src python:3.15 bash"""
 RESTART_CONTAINER = f"Start the container with all of these options (any image will do):\n{DOCKER_RUN}"
 USE_LINUX = f"Use a Linux virtual machine, or a container:\n{DOCKER_RUN}"
 USE_X86_64 = "Use an x86-64 machine for virtual time; an emulator such as QEMU's user mode or Rosetta is not enough."

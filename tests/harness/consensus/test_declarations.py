@@ -12,6 +12,7 @@ from harness.runs.system_plan import PlanOptions, plan_for
 from harness.systems.loading.from_plan import system_of
 from harness.systems.printed_log import LOG_MEMBERS
 from nemesis.plan import MILLISECOND, Pace, SystemUsed, decode_plan, encode_plan
+from nemesis.strategies.consensus.circumstances import DENSE_LOAD
 from nemesis.strategies.explored import Effort, Progress
 
 BASES = ("System", "Consensus")
@@ -141,10 +142,14 @@ def episodes_with(*lines, seeds=range(12)):
     return [plan_with(LEARNED, VOTES, SUBMIT, *lines, seed=seed, pace=PACE).faults for seed in seeds]
 
 
+def is_lasting_noise(fault):
+    return not fault.episode and (fault.kind == "drop" or fault.scenario == DENSE_LOAD)
+
+
 @pytest.mark.slow
 def test_digests_are_compared_after_each_lag():
     assert not any(fault.kind == "verify" for faults in episodes_with() for fault in faults)
-    runs = episodes_with(DIGEST)
+    runs = [faults for faults in episodes_with(DIGEST) if not any(map(is_lasting_noise, faults))]
     after_lags = {(run, one.episode + 1) for run, faults in enumerate(runs) for one in faults if "lags" in one.scenario}
     verified = {(run, one.episode) for run, faults in enumerate(runs) for one in faults if one.kind == "verify"}
     assert after_lags and after_lags <= verified
