@@ -83,10 +83,13 @@ class Alone:
                 return reply
 
     def ask(self, command: Command) -> Reply:
+        return self.ask_encoded(msgspec.msgpack.encode([Request(command)]))
+
+    def ask_encoded(self, body: bytes) -> Reply:
         """The answer, once there is a leader."""
         until = time.monotonic() + WAIT_S
         while time.monotonic() < until:
-            self.send(Request(command))
+            self.queue.put(HEAD.pack(FIRST_CLIENT_ADDRESS, 0, 1, 1, 0) + body)
             reply = self.answer()
             if reply.status != "not_leader":
                 return reply
@@ -165,8 +168,7 @@ def test_refusal_of_an_invalid_client_id_goes_to_the_sender(alone: Alone, client
 def test_deeply_nested_argument_is_refused(alone: Alone, depth: int) -> None:
     gc.collect()  # the finalizers of earlier tests' clients would fail if they ran at the recursion limit
     command = msgspec.msgpack.encode([[1, [CLIENT, 1, alone.session, "cas", "k", "v", 0]]])
-    alone.queue.put(HEAD.pack(FIRST_CLIENT_ADDRESS, 0, 1, 1, 0) + command[:-1] + b"\x91" * depth + b"\xc0")
-    assert alone.answer().status == MALFORMED
+    assert alone.ask_encoded(command[:-1] + b"\x91" * depth + b"\xc0").status == MALFORMED
     assert alone.ask(Command(CLIENT, 2, alone.session, "read", "k")).status == OK
 
 
