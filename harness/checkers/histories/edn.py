@@ -6,7 +6,6 @@ tags (``#jepsen.history.Op{…}``). Keywords keep their colon, so ``:a`` and ``"
 """
 
 import re
-from codecs import BOM_UTF8
 from collections.abc import Iterator
 from fractions import Fraction
 from pathlib import Path
@@ -195,8 +194,6 @@ def forms(
     ``carry``: text already read from the file, starting at ``line``. A truncated last form is skipped, with a note.
     ``wanted`` is ignored: maps have all their fields.
     """
-    if line == 1:
-        carry += file.read(len(BOM_UTF8)).removeprefix(BOM_UTF8)
     while True:
         data = file.read(max(CHUNK_BYTES, len(carry)))  # doubling keeps the time for one huge form linear
         buffer = carry + data

@@ -11,6 +11,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.checkers.histories import edn
+from harness.checkers.histories.numerals import integer_or_text
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.choice import COUNTER_FUNCTIONS
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, freeze, show_value
@@ -133,4 +134,4 @@ def _item_types(values: Iterable[Any]) -> set[type]:
 def _as_number(value: Any) -> Any:
     if isinstance(value, (tuple, frozenset)):
         return type(value)(map(_as_number, value))
-    return int(value) if isinstance(value, str) and value.isdecimal() else value
+    return integer_or_text(value) if isinstance(value, str) else value

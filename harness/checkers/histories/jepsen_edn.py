@@ -8,7 +8,6 @@ Maps with other fields than Jepsen's are treated as records of a custom format (
 """
 
 import itertools
-from codecs import BOM_UTF8
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, BinaryIO
@@ -39,7 +38,7 @@ def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
 
 
 def _parse(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
-    chunk = file.read(CHUNK_BYTES).removeprefix(BOM_UTF8)
+    chunk = file.read(CHUNK_BYTES)
     chunk += file.readline()
     line = 1
     needs_errors = task.fails == "differed"  # the fast paths skip :error, which then says that a cas did not run

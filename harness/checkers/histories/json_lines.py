@@ -24,6 +24,7 @@ from harness.checkers.histories.fields import IGNORE, Fields, is_context, note_u
 from harness.checkers.histories.flatten import flatten_records
 from harness.checkers.histories.frozen_types import Frozen
 from harness.checkers.histories.json_records import EXAMPLE
+from harness.checkers.histories.numerals import float_or_text, integer_or_text
 from harness.checkers.histories.outcomes import is_flag, outcome_of
 from harness.checkers.histories.pairing import Block
 from harness.checkers.histories.task import ReadTask
@@ -51,8 +52,8 @@ _DEFAULTS = {"type": "", "f": "", "line": 0, "seen": UNKNOWN}
 def blocks(chunks: Iterable[bytes], head: bytes, fields: Fields, task: ReadTask) -> Iterator[Block]:
     """Decode each chunk in the fastest of three ways that works. ``head``: the first lines of the file."""
     task.clock = "time" if fields.names.get("time") == "time_ns" else "place"
-    plain_decoder = msgspec.json.Decoder(_event_type(fields, plain=True))
-    lenient_decoder = msgspec.json.Decoder(_event_type(fields, plain=False))
+    plain_decoder = msgspec.json.Decoder(_event_type(fields, plain=True), float_hook=float_or_text)
+    lenient_decoder = msgspec.json.Decoder(_event_type(fields, plain=False), float_hook=float_or_text)
     normalizer = _Normalizer(task, fields, head)
     line = 1
     for chunk in chunks:
@@ -245,7 +246,7 @@ def _normalized_process(process: Any) -> Any:
     if isinstance(process, str):
         if process in NEMESIS_NAMES:
             return NEMESIS
-        return int(process) if process.isdecimal() else process
+        return integer_or_text(process)
     if isinstance(process, float) and process.is_integer():
         return int(process)
     return process

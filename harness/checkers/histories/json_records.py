@@ -13,6 +13,7 @@ from harness.checkers.histories.events import (
     decode_utf8,
 )
 from harness.checkers.histories.fields import ROLE_BY_NAME, without_unit
+from harness.checkers.histories.numerals import float_or_text
 from harness.checkers.histories.record_times import Row
 from harness.checkers.histories.task import ReadTask
 
@@ -39,7 +40,7 @@ def parse_records(pieces: Iterable[bytes], task: ReadTask) -> Iterator[Row]:
 
 def json_values(text: str, task: ReadTask) -> Iterator[tuple[Any, int]]:
     """Yield each value with its first line. The brackets of top-level arrays are skipped like separators."""
-    decoder = json.JSONDecoder()
+    decoder = json.JSONDecoder(parse_float=float_or_text)
     start = end = 0  # of the latest value
     line = 1
     while between := _NEXT_VALUE.match(text, end):

@@ -5,7 +5,6 @@ parsed by ``json_records`` and interpreted by ``records``.
 """
 
 import itertools
-from codecs import BOM_UTF8
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, BinaryIO, Literal
@@ -84,7 +83,7 @@ def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
 
     A truncated last line is skipped with a note; any other bad line raises FormatError.
     """
-    head = b"".join(itertools.islice(file, SAMPLE_LINES)).removeprefix(BOM_UTF8)
+    head = b"".join(itertools.islice(file, SAMPLE_LINES))
     chunks = itertools.chain([head], _chunks(file))
     fields = None if task.general_reader else json_lines.event_fields(head, task)
     if fields is None:

@@ -19,6 +19,7 @@ from typing import Any, NamedTuple
 
 from harness.checkers.histories.events import NEMESIS, NEMESIS_NAMES, Event, frozen
 from harness.checkers.histories.fields import EVENT_TYPES, Fields, normalize_name
+from harness.checkers.histories.numerals import integer_or_text
 from harness.checkers.histories.outcomes import Outcome, is_flag, none_if_blank
 from harness.checkers.histories.record_times import Interval, RecordTimes, Row
 from harness.checkers.histories.replies import Reply, ReplyParser
@@ -106,7 +107,7 @@ class RecordReader:
             value = value.strip()
             if value.lower() in NEMESIS_NAMES:
                 return NEMESIS
-            return int(value) if value.isdecimal() else value or None
+            return integer_or_text(value) if value else None
         return int(value) if isinstance(value, float) and value.is_integer() else frozen(value)
 
     def _function(self, row: Record, value: Any) -> str:

@@ -5,7 +5,7 @@ the events (``record_events``). It refuses a file that lacks a necessary role, o
 could change the verdict (``unknown_fields``).
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 from harness.checkers.histories.events import frozen
@@ -24,23 +24,36 @@ SAMPLE_RECORDS = 5000
 EXAMPLE = "--fields client=WHO,op=WHAT,value=…,start=…,end=…"
 
 
-def blocks(rows: Iterable[Row], task: ReadTask) -> Iterator[Block]:
-    """The events of the records. Raises FormatError, also if a field of unknown meaning could change the verdict."""
+def blocks(rows: Iterable[Row], task: ReadTask, on_roles: Callable[[Fields], None] | None = None) -> Iterator[Block]:
+    """The events of the records. Raises FormatError, also if a field of unknown meaning could change the verdict.
+
+    ``on_roles`` is called once the roles of the fields are known, and may change the values in ``rows``.
+    """
     kept = list(rows)
     if not kept:
         return
-    if not is_flat(row for row, _ in kept):
-        flat = flatten_records([row for row, _ in kept], task.names, task.note, task.given_fields.values())
-        kept = [(row, line) for row, (_, line) in zip(flat, kept, strict=True)]
+    unflattened = kept
+    needs_flattening = not is_flat(row for row, _ in kept)
+    if needs_flattening:
+        kept = _flattened(unflattened, task)
     sample = _sample(kept)
     _, first_line = kept[0]
     fields = require_fields(sample, task, first_line)
     _register_function_codes(kept, fields, task)
+    if on_roles is not None:
+        on_roles(fields)
+        if needs_flattening:
+            kept = _flattened(unflattened, task)
     reader = RecordReader(fields, task, kept)
     events = reader.read()
     task.unused_fields = fields.unknown(sample)
     reject_ambiguous_fields(reader.successes, task.unused_fields, fields, task)
     yield from in_blocks(events)
+
+
+def _flattened(rows: list[Row], task: ReadTask) -> list[Row]:
+    flat = flatten_records([row for row, _ in rows], task.names, task.note, task.given_fields.values())
+    return [(row, line) for row, (_, line) in zip(flat, rows, strict=True)]
 
 
 def _sample(rows: list[Row]) -> list[Mapping[str, Any]]:

@@ -4,11 +4,9 @@ Each becomes a ``Part``, which decompresses and decodes it. Only etcd's reports 
 """
 
 import itertools
-import lzma
 import re
 import tarfile
 import zipfile
-import zlib
 from collections.abc import Callable
 from contextlib import ExitStack
 from functools import partial
@@ -17,13 +15,12 @@ from typing import Any, Self
 
 from harness.checkers.histories.events import FormatError
 from harness.checkers.histories.limits import expect_file_size, expect_unpacked_size
-from harness.checkers.histories.text_file import Part
+from harness.checkers.histories.text_file import DAMAGE_ERRORS, Part
 
 JEPSEN_BINARY = b"JEPSEN"
 """The magic number of Jepsen's binary file, test.jepsen."""
 UNSUPPORTED_FORMATS = {
     JEPSEN_BINARY: "this is Jepsen's binary file; pass the history.edn in the same directory",
-    b"\x28\xb5\x2f\xfd": "it is packed with zstd; unpack it first: zstd -dc FILE | torture check -",
     b"7z\xbc\xaf\x27\x1c": "it is packed with 7-Zip; unpack it first",
     b"\xd0\xcf\x11\xe0": "this is an Excel workbook; save the sheet as CSV UTF-8",
     b"SQLite format 3\0": "this is an SQLite database; export the table as CSV or JSON",
@@ -145,7 +142,7 @@ class HistorySource:
                     names.append(item.name)
             chosen = choose_files(names, path, "the archive")
             return self._open_chosen(chosen, names, lambda name: self._member_part(name, archive.extractfile))
-        except (tarfile.TarError, EOFError, OSError) as error:
+        except (OSError, *DAMAGE_ERRORS) as error:
             raise FormatError(path, 1, f"the archive cannot be read: {error}") from None
 
 
@@ -158,7 +155,7 @@ def _refuse_known_binary(path: Path | str, head: bytes) -> None:
 def _is_tar(path: Path) -> bool:
     try:
         return tarfile.is_tarfile(path)
-    except OSError, EOFError, zlib.error, lzma.LZMAError:
+    except (OSError, *DAMAGE_ERRORS):
         return False
 
 
@@ -197,7 +194,7 @@ def _visible(names: list[str]) -> list[str]:
 
 def _base_name(name: str) -> str:
     """The lower-case file name, without directory and compression suffix."""
-    return re.sub(r"\.(gz|bz2|xz)$", "", PurePosixPath(name).name.lower())
+    return re.sub(r"\.(gz|bz2|xz|zst)$", "", PurePosixPath(name).name.lower())
 
 
 def _expect_one(names: list[str], path: Path, what: str) -> list[str]:

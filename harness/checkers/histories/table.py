@@ -9,16 +9,14 @@ import io
 import re
 from collections import Counter
 from collections.abc import Iterator
-from typing import Any, BinaryIO, NamedTuple
+from typing import BinaryIO, NamedTuple
 
-import msgspec
-
-from harness.checkers.histories import edn, records
-from harness.checkers.histories.events import decode_utf8, strip_invisible
+from harness.checkers.histories import records
+from harness.checkers.histories.cells import TableRow, cell_value, restore_significant_spellings
+from harness.checkers.histories.events import decode_utf8
 from harness.checkers.histories.fields import ROLES, without_unit
 from harness.checkers.histories.outcomes import NULL_WORDS
 from harness.checkers.histories.pairing import Block
-from harness.checkers.histories.record_times import Row
 from harness.checkers.histories.task import ReadTask
 from harness.checkers.histories.times import UNITS
 
@@ -28,8 +26,6 @@ _MIN_KNOWN_COLUMNS = 3
 _KNOWN = frozenset(name for names in ROLES.values() for name in names.split()) | frozenset(ROLES)
 _MARKDOWN_RULE = re.compile(r"\s*(:?-{2,}:?)?\s*$")
 """A cell of the separator row (``---``) below a Markdown table header."""
-_INTEGER = re.compile(r"[+-]?(0|[1-9]\d{0,17})$")
-_DECIMAL = re.compile(r"[+-]?\d+(\.(\d+))?([eE][+-]\d+)?$")
 
 
 def header(text: str, task: ReadTask | None = None) -> tuple[int, str] | None:
@@ -75,7 +71,12 @@ def matches(head: str) -> bool:
 
 
 def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
-    yield from records.blocks(_rows(file, task), task)
+    rows = list(_rows(file, task))
+    yield from records.blocks(
+        ((row.values, row.line) for row in rows),
+        task,
+        on_roles=lambda fields: restore_significant_spellings(rows, fields, task),
+    )
 
 
 def _require_header(text: str, task: ReadTask) -> tuple[int, str]:
@@ -115,8 +116,8 @@ def _split_rows(text: str, title_lines: int, separator: str, task: ReadTask) -> 
         raise task.error(title_lines + reader.line_num, f"the row cannot be read: {error}") from None
 
 
-def _rows(file: BinaryIO, task: ReadTask) -> Iterator[Row]:
-    """Yield each row of data as a record, with its line number."""
+def _rows(file: BinaryIO, task: ReadTask) -> Iterator[TableRow]:
+    """Yield each row of data."""
     text = decode_utf8(file.read(), task.path, hint="; save it as CSV UTF-8, or name its code page: --encoding cp1252")
     title_lines, separator = _require_header(text, task)
     table = _split_rows(text, title_lines, separator, task)
@@ -139,8 +140,9 @@ def _rows(file: BinaryIO, task: ReadTask) -> Iterator[Row]:
             raise task.error(first_line, what)
         if [cell.strip() for cell in cells] == names:
             continue  # concatenated files repeat their header
+        texts = {name: cell.strip() for name, cell in zip(names, cells, strict=False) if name}
         try:
-            yield {name: cell_value(cell) for name, cell in zip(names, cells, strict=False) if name}, first_line
+            yield TableRow({name: cell_value(text) for name, text in texts.items()}, texts, first_line)
         except ValueError as error:
             raise task.error(first_line, str(error)) from None
 
@@ -152,27 +154,3 @@ def _unit(cell: str) -> str:
 def _are_units(cells: list[str]) -> bool:
     """Whether a row gives the columns' units: ``,,,ms,ms``"""
     return all(_unit(cell) in UNITS or _unit(cell) in NULL_WORDS for cell in cells)
-
-
-def cell_value(cell: str) -> Any:
-    """A cell as a number, a list, None or text. Raises ValueError for a number that a spreadsheet has rounded."""
-    text = strip_invisible(cell)
-    if text.lower() in NULL_WORDS:
-        return None
-    if _INTEGER.match(text):
-        return int(text)
-    number = _DECIMAL.match(text)
-    if number is not None:
-        decimals, exponent = number.group(2, 3)
-        # As in 1.70001E+12: many decimals, but too few for all digits of the integer.
-        if decimals and exponent and 4 <= len(decimals) < int(exponent[1:]):
-            raise ValueError(f"a spreadsheet has rounded {text}; save the column as whole numbers or text")
-        return float(text)
-    if text[0] in "[{(":
-        try:
-            return msgspec.json.decode(text)
-        except msgspec.DecodeError:
-            return edn.read_value(text)
-    if text in ("true", "false", "TRUE", "FALSE", "True", "False"):
-        return text.lower() == "true"
-    return text

@@ -1,7 +1,7 @@
 """Read one file as UTF-8 with LF line endings and no byte-order mark.
 
-The input may be UTF-16 or UTF-32, have CR or CRLF line endings, and be packed with gzip, bzip2 or xz. A code page
-cannot be detected, so it needs ``encoding``.
+The input may be UTF-16 or UTF-32, have CR or CRLF line endings, and be packed with gzip, bzip2, xz or zstd. A code
+page cannot be detected, so it needs ``encoding``.
 """
 
 import bz2
@@ -15,20 +15,37 @@ import tarfile
 import zipfile
 import zlib
 from collections.abc import Callable, Iterator
+from compression import zstd
 from contextlib import ExitStack, contextmanager
+from pathlib import Path
 from typing import IO, Any, BinaryIO, cast
 
 from harness.checkers.histories.events import FormatError
 from harness.checkers.histories.limits import MAX_LINE_BYTES, expect_unpacked_size, expect_within_limits
+from harness.temporary import TemporaryDirectory
 
 HEAD_BYTES = 1 << 16
 """How many bytes are inspected to detect the format."""
 CHUNK_BYTES = 1 << 20
 GZIP = b"\x1f\x8b"
-DECOMPRESSORS: dict[bytes, Callable[[Any], Any]] = {GZIP: gzip.open, b"BZh": bz2.open, b"\xfd7zXZ": lzma.open}
+DECOMPRESSORS: dict[bytes, Callable[[Any], Any]] = {
+    GZIP: gzip.open,
+    b"BZh": bz2.open,
+    b"\xfd7zXZ": lzma.open,
+    b"\x28\xb5\x2f\xfd": zstd.open,
+}
+DAMAGE_ERRORS = (
+    EOFError,
+    zlib.error,
+    lzma.LZMAError,
+    zstd.ZstdError,
+    gzip.BadGzipFile,
+    zipfile.BadZipFile,
+    tarfile.TarError,
+)
 _MAGIC_BYTES = max(map(len, DECOMPRESSORS))
 _MAX_COMPRESSION_LAYERS = 3
-_FENCE = re.compile(rb"^```\w*$", re.MULTILINE)
+_FENCE = re.compile(r"^```\w*$", re.MULTILINE)
 """A Markdown code fence around pasted text."""
 
 
@@ -48,9 +65,9 @@ class Part:
         self._stored_bytes = stored_bytes
         with self._reporting_damage(), self._open_decompressed() as file:
             head = file.read(HEAD_BYTES)
-        self._mark_bytes = len(codecs.BOM_UTF8) if head.startswith(codecs.BOM_UTF8) else 0
         self.encoding = _encoding_of(head, encoding)
-        self._needs_recoding = self.encoding != "utf-8" or b"\r" in head or b"```" in head[:100]
+        is_plain = self.encoding == "utf-8" and b"\r" not in head and b"```" not in head[:100]
+        self._plain_copy = None if is_plain else self._write_plain_copy()
         with self._reporting_damage(), self.open() as text:
             self.head, self.blank_lines = self._read_head(text)
 
@@ -77,7 +94,7 @@ class Part:
     def _reporting_damage(self) -> Iterator[None]:
         try:
             yield
-        except (EOFError, zlib.error, lzma.LZMAError, gzip.BadGzipFile, zipfile.BadZipFile, tarfile.TarError) as error:
+        except DAMAGE_ERRORS as error:
             raise FormatError(self.name, 1, f"the archive is damaged or incomplete: {error}") from None
 
     def _open_decompressed(self) -> IO[bytes]:
@@ -96,57 +113,33 @@ class Part:
 
     def open(self) -> BinaryIO:
         """The text from the start, as UTF-8 with LF line endings."""
-        file = self._open_decompressed()
-        file.seek(self._mark_bytes)
-        if not self._needs_recoding:
-            return cast("BinaryIO", file)
-        return cast("BinaryIO", io.BufferedReader(_Recoded(file, self.encoding, self.name), CHUNK_BYTES))
+        if self._plain_copy is None:
+            return cast("BinaryIO", self._open_decompressed())
+        return self._files.enter_context(self._plain_copy.open("rb"))
 
-
-class _Recoded(io.RawIOBase):
-    """Bytes of any encoding, read as UTF-8; CRLF and CR become LF."""
-
-    def __init__(self, file: IO[bytes], encoding: str, name: str) -> None:
-        self._file = file
-        self._pending = b""
-        self._pieces = filter(None, self._recode(encoding, name))
-
-    def _recode(self, encoding: str, name: str) -> Iterator[bytes]:
-        # UTF-8 passes through byte by byte, so that the format's reader reports bad bytes with their line.
-        source, target = ("latin-1", "latin-1") if encoding == "utf-8" else (encoding, "utf-8")
-        decoder = io.IncrementalNewlineDecoder(codecs.getincrementaldecoder(source)(), translate=True)
+    def _write_plain_copy(self) -> Path:
+        """Convert the text once, because it is read several times."""
+        path = self._files.enter_context(TemporaryDirectory()) / "text"
+        # Bad UTF-8 passes through, so that the format's reader reports it with its line.
+        errors = "surrogateescape" if self.encoding.startswith("utf-8") else "strict"
+        text = io.TextIOWrapper(self._open_decompressed(), self.encoding, errors)
         line = 1
-        while True:
-            piece = self._file.read(CHUNK_BYTES)
+        with self._reporting_damage(), text, path.open("wb") as copy:
             try:
-                text = decoder.decode(piece, final=not piece)
-            except UnicodeDecodeError as error:
-                raise FormatError(name, line, f"the file is not valid {encoding}: {error.reason}") from None
-            line += text.count("\n")
-            yield _FENCE.sub(b"", text.encode(target, "replace"))
-            if not piece:
-                return
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: bytearray) -> int:  # type: ignore[override]
-        self._pending = self._pending or next(self._pieces, b"")
-        count = min(len(buffer), len(self._pending))
-        buffer[:count] = self._pending[:count]
-        self._pending = self._pending[count:]
-        return count
-
-    def close(self) -> None:
-        self._file.close()
-        super().close()
+                while piece := text.read(CHUNK_BYTES):
+                    copy.write(_FENCE.sub("", piece).encode(errors="surrogateescape"))
+                    expect_unpacked_size(self.name, copy.tell(), self._stored_bytes)
+                    line += piece.count("\n")
+            except UnicodeError as error:
+                raise FormatError(self.name, line, f"the file is not valid {self.encoding}: {error}") from None
+        return path
 
 
 def _encoding_of(head: bytes, code_page: str | None) -> str:
     """The user's code page applies to each file whose first bytes do not show a Unicode encoding."""
     encoding = json.detect_encoding(head)
     if encoding != "utf-8" or code_page is None:
-        return encoding.removesuffix("-sig")
+        return encoding
     try:
         return codecs.lookup(code_page).name
     except LookupError:

@@ -72,7 +72,7 @@ def _amounts(values: Iterable[Any]) -> list[int | Fraction]:
 def _amount(value: Any) -> Fraction | None:
     """The value as a number, if it has no unit."""
     if isinstance(value, float):
-        return Fraction(value) if math.isfinite(value) else None
+        return Fraction(repr(value)) if math.isfinite(value) else None
     if type(value) is int or isinstance(value, Fraction):
         return Fraction(value)
     match = _NUMBER.match(_text(value))

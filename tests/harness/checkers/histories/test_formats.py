@@ -119,7 +119,6 @@ def test_edn_tags_discards_numbers_and_characters_are_parsed() -> None:
         "{:note ^{:a 1} [^:b 2], %s}",
         '{:pattern #"a.d", %s}',
         "{:at #'user/place, %s}",
-        "\ufeff{%s}",
     ],
 )
 def test_edn_tags_and_metadata_before_a_form_are_dropped(text: str) -> None:

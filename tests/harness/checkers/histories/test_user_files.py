@@ -4,6 +4,7 @@ import gzip
 import json
 import tarfile
 import zipfile
+from compression import zstd
 from pathlib import Path
 from typing import Any
 
@@ -56,6 +57,16 @@ def test_encoding_and_line_endings_do_not_change_the_result(tmp_path: Path, text
     assert (saved.ops, saved.notes) == (clean.ops, clean.notes)
 
 
+def test_text_pasted_with_a_code_fence_is_read(tmp_path: Path) -> None:
+    assert verdict(put(tmp_path / "pasted", f"```clojure\n{STALE}```\n")) is Verdict.FAIL
+
+
+def test_truncated_utf16_is_refused(tmp_path: Path) -> None:
+    (tmp_path / "h.csv").write_bytes(TABLE.encode("utf-16")[:-1])
+    with pytest.raises(FormatError, match="not valid utf-16"):
+        read_history(tmp_path / "h.csv")
+
+
 def test_code_page_needs_the_encoding_option(tmp_path: Path) -> None:
     path = put(tmp_path / "h.csv", TABLE.replace("x", "Schlüssel"), "cp1252")
     with pytest.raises(FormatError, match=r"line 2: expected UTF-8 text; .* --encoding cp1252"):
@@ -73,6 +84,9 @@ def test_jepsen_store_folder_is_read_plain_and_archived(tmp_path: Path) -> None:
         archive.write(test / "history.edn", "20240101T000000/history.edn")
     with tarfile.open(tmp_path / "store.tar.gz", "w:gz") as packed:
         packed.add(test, "20240101T000000")
+    with tarfile.open(tmp_path / "store.tar.zst", "w:zst") as packed:
+        packed.add(test, "20240101T000000")
+    (tmp_path / "history.edn.zst").write_bytes(zstd.compress(STALE.encode()))
     (tmp_path / "history.edn.gz").write_bytes(gzip.compress(STALE.encode()))
     for path in (test, tmp_path / "store", *tmp_path.glob("*.*")):
         assert verdict(path) is Verdict.FAIL, path
@@ -83,7 +97,7 @@ def test_jepsen_store_folder_is_read_plain_and_archived(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("begin", "what"),
-    [(b"JEPSEN\0\1", "history.edn"), (b"\x28\xb5\x2f\xfd", "zstd -dc FILE"), (b"%PDF-1", "a PDF")],
+    [(b"JEPSEN\0\1", "history.edn"), (b"\x28\xb5\x2f\xfd", "damaged or incomplete"), (b"%PDF-1", "a PDF")],
 )
 def test_binary_file_is_refused_with_its_type(tmp_path: Path, begin: bytes, what: str) -> None:
     (tmp_path / "file").write_bytes(begin)
