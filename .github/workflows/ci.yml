@@ -26,7 +26,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the compatibility tests read earlier releases
       - uses: ./.github/actions/set-up
@@ -35,7 +35,7 @@ jobs:
           GATE_BASE: ${{ github.event_name == 'push' && !github.event.created && github.event.before || '' }}
       - name: Keep the runs
         if: failure()
-        uses: actions/upload-artifact@v6
+        uses: actions/upload-artifact@v7
         with:
           name: store-${{ strategy.job-index }}
           path: |

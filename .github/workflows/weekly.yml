@@ -20,14 +20,14 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 200 # a part is stopped after three hours
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # some parts compare with earlier releases
       - uses: ./.github/actions/set-up
       - run: exec make weekly PARTS=${{ matrix.part }}
       - name: Keep the logs and the runs
         if: failure()
-        uses: actions/upload-artifact@v6
+        uses: actions/upload-artifact@v7
         with:
           name: store-${{ matrix.part }}
           path: |

@@ -4,12 +4,12 @@ description: Install Python and micromamba, and allow user namespaces
 runs:
   using: composite
   steps:
-    - uses: actions/setup-python@v6
+    - uses: actions/setup-python@v7
       with:
         python-version: "3.15"
         cache: pip
         cache-dependency-path: constraints.txt
-    - uses: actions/setup-node@v6
+    - uses: actions/setup-node@v7
       with:
         node-version: "26"
     - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
