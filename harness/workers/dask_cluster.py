@@ -67,14 +67,25 @@ class DaskExecutor(Executor):
 
     def _expect_harness_on_scheduler(self) -> None:
         """The scheduler unpickles each task, and drops one whose modules it cannot import."""
+
+        def import_error(module: str) -> str:
+            """A local function travels by value. It returns the error, because Dask may fail to send a raised one."""
+            try:
+                importlib.import_module(module)
+            except Exception as error:
+                return f"{type(error).__name__}: {error}"
+            return ""
+
         try:
-            self._client.run_on_scheduler(importlib.import_module, __name__)
-        except ImportError as error:
+            error = self._client.run_on_scheduler(import_error, __name__)
+        except Exception as refusal:  # such as a scheduler with another version of Python
+            error = f"{type(refusal).__name__}: {refusal}"
+        if error:
             self._disconnect()
             raise UserError(
-                f"the Dask scheduler at {self.address} cannot import the harness ({error}); install the same version "
-                "of paxos-torture for the scheduler as for the workers, and restart it"
-            ) from error
+                f"the Dask scheduler at {self.address} cannot import the harness ({error}); install the same versions "
+                "of Python and paxos-torture for the scheduler as for the workers, and restart it"
+            )
 
     def submit[Result](self, fn: Callable[..., Result], /, *args: Any, **kwargs: Any) -> Future[Result]:
         """The future fails with WorkerDied if the call's workers keep dying, with BrokenExecutor if the scheduler loses

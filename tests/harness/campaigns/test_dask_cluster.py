@@ -70,7 +70,8 @@ def address(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
         "        input()\n"
     )
     (where / "cluster.py").write_text(script)
-    environment = os.environ | {"PYTHONPATH": str(ROOT), "DASK_TEMPORARY_DIRECTORY": str(where)}
+    import_path = os.pathsep.join(filter(None, [str(ROOT), os.environ.get("PYTHONPATH")]))
+    environment = os.environ | {"PYTHONPATH": import_path, "DASK_TEMPORARY_DIRECTORY": str(where)}
     cluster = subprocess.Popen(
         [sys.executable, "cluster.py"],
         cwd=where,
@@ -287,7 +288,7 @@ class Hider:
             raise ModuleNotFoundError("No module named 'harness'", name=name)
 
 async def main():
-    sys.meta_path.insert(0, Hider())
+    exec(sys.argv[1])
     local = {"host": "127.0.0.1", "dashboard": False, "dashboard_address": "127.0.0.1:0"}
     async with Scheduler(port=0, **local) as scheduler, Worker(scheduler.address, nthreads=1, **local):
         print(scheduler.address, flush=True)
@@ -297,9 +298,12 @@ asyncio.run(main())
 """
 
 
-@pytest.mark.sampled
-def test_scheduler_without_the_harness_is_named(tmp_path: Path) -> None:
-    command = [sys.executable, "-c", SCHEDULER_WITHOUT_HARNESS]
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "hide", ["sys.meta_path.insert(0, Hider())", "sys.modules['harness'] = None", "sys.modules['msgspec'] = None"]
+)
+def test_scheduler_without_the_harness_is_named(tmp_path: Path, hide: str) -> None:
+    command = [sys.executable, "-c", SCHEDULER_WITHOUT_HARNESS, hide]
     with subprocess.Popen(command, cwd=tmp_path, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as cluster:
         assert cluster.stdout is not None
         with pytest.raises(UserError, match=r"scheduler at .* cannot import the harness"):
