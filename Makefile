@@ -65,7 +65,7 @@ unexport PYTHONDONTWRITEBYTECODE
 export PATH := $(PATH):$(CURDIR)/build/bin
 
 .DEFAULT_GOAL := help
-.PHONY: help set-up lock torture test test-slow test-listed journeys test-oldest test-newest check format docs pictures site real-bugs gate \
+.PHONY: help set-up lock torture test test-slow test-listed journeys test-oldest test-newest test-dask check format docs pictures site real-bugs gate \
 	baseline bench nightly weekly test-toolchains power clean servers $(NIGHTLY_TARGETS)
 
 help: ## print this
@@ -149,6 +149,12 @@ test-oldest: set-up ## run the tests with the oldest versions of all packages th
 		--output-file build/oldest.txt
 	@VENV=.venv-oldest CONSTRAINTS=build/oldest.txt PYTHON="$(PYTHON)" .ci/set-up
 	@.venv-oldest/bin/python -m pytest -q -n $(WORKERS) --dist worksteal -m "$(USUAL)" $(UNPINNED)
+
+# Dask restricts the version of cloudpickle, so its users get another one than constraints.txt has.
+test-dask: set-up ## test clusters and pickling with the versions that `pip install distributed` gets
+	@rm -rf build/dask && $(BIN)/python -m pip install --quiet --disable-pip-version-check --target build/dask distributed
+	@PYTHONPATH="$(CURDIR)/build/dask" $(BIN)/python -m pytest -q -m "not nightly" \
+		tests/harness/campaigns/test_dask_cluster.py tests/harness/systems/loading/
 
 test-newest: set-up ## run the tests with the newest versions of all packages
 	@mkdir -p build && $(UV_COMPILE) $(UV_EVERY_PLATFORM) --output-file build/newest.txt
