@@ -1,10 +1,10 @@
 """The encoding of a call's arguments, which is the same for every client.
 
 They are a list, or ``{"args": [...], "kwargs": {...}}`` if some are passed by name. If they hold an object whose
-``__post_init__`` has run, that list or map has MessagePack's widest header. Earlier releases read it like any other.
+``__post_init__`` has run, that list or map has MessagePack's widest header.
 
 A client without the machine's class cannot tell whether more than plain values would arrive. So it sends the map with a
-*description* of their classes, which the leader checks and removes. The typed methods of earlier releases ignore it.
+*description* of their classes, which the leader checks and removes.
 """
 
 from collections.abc import Collection, Mapping, Sequence

@@ -74,7 +74,7 @@ class CallRequests(Requests):
         if command.f == "open" or command.seq < 1:
             return super().problem_with(command)
         is_bare = not command.key and command.value is None and command.expected is None
-        if command.f == CLOSE and is_bare and self.local.may_close_sessions():
+        if command.f == CLOSE and is_bare:
             return None
         return f"unknown function {reprlib.repr(command.f)}"
 

@@ -16,7 +16,7 @@ import msgspec
 from paxos_impl.library.values import SCALARS, children, field_names
 
 PLAIN = frozenset({type(None), bool, int, float, str, bytes})
-_BUILT_IN = (int, str, bytearray, memoryview, list, tuple, dict, set, frozenset)
+_BUILT_IN = (int, str, bytearray, memoryview, list, tuple, dict, frozendict, set, frozenset)
 """A subclass of these, such as an ``IntEnum`` or a ``Counter``, may arrive as the built-in value that it equals."""
 
 

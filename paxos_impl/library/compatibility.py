@@ -87,7 +87,7 @@ class Changes:
     def _compare(self, place: str, old: Type, new: Type) -> Iterator[str]:
         """The reasons why some old value would not be read as it was."""
         if old.kind == "any":
-            self.is_refined |= new.kind != "any"
+            self.is_refined |= new.kind not in ("any", "frozendict")  # 0.12.0 stored a frozendict as "any"
         elif old.kind == "literal" and all(_keeps(value, new) for value in old.values):
             return
         elif old.kind == "union":

@@ -15,7 +15,7 @@ import msgspec
 
 from paxos_impl.library.values import post_init_of
 
-CONSTANT_FACTORIES = (msgspec.NODEFAULT, list, dict, set, frozenset, tuple)
+CONSTANT_FACTORIES = (msgspec.NODEFAULT, list, dict, frozendict, set, frozenset, tuple)
 _SOURCES = (datetime.now, datetime.utcnow, datetime.today, date.today, os.urandom, os.getpid)
 _SOURCE_MODULES = (time, getattr(uuid, "_uuid", None) or uuid)
 

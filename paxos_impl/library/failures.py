@@ -23,7 +23,7 @@ from paxos_impl.library.values import SCALARS, unpack
 ERROR_LENGTH_MAX = 1000
 _VALUE_BYTES_MAX = 4096
 _VALUES_MAX = 16
-_KINDS = {kind.__name__: kind for kind in (*SCALARS, tuple, set, frozenset)}
+_KINDS = {kind.__name__: kind for kind in (*SCALARS, tuple, set, frozenset, frozendict)}
 _NEVER_REBUILT = (PaxosError, StopIteration, StopAsyncIteration, BaseExceptionGroup)
 """The caller's code would take these for something else than a failed command."""
 
@@ -58,7 +58,7 @@ def refusal(problem: str) -> list[Any]:
 
 
 def uncompared(command: str, encoded: bytes) -> list[Any]:
-    """A result that replicas and earlier clients take for a failure."""
+    """A result that replicas take for a failure."""
     return failure(f"{command} returned a result that needs a newer library in the client", _Details(result=encoded))
 
 

@@ -9,8 +9,8 @@ from typing import Annotated, Any
 import msgspec
 
 from paxos_impl.library.factories import CONSTANT_FACTORIES, with_equal_defaults
-from paxos_impl.library.schema import COLLECTIONS, RECORDS, Catalogue, Definition, Type, default_of
-from paxos_impl.library.values import LEAVES, pack, post_init_of, unpack
+from paxos_impl.library.schema import COLLECTIONS, DICTIONARIES, RECORDS, Catalogue, Definition, Type, default_of
+from paxos_impl.library.values import LEAVES, MAPPINGS, pack, post_init_of, unpack
 
 _ARRAYS = (list, tuple, set, frozenset)
 
@@ -30,9 +30,9 @@ class Validator:
             if member.kind in RECORDS:
                 if (fields := self._fields_in(value, member.name)) is not None:
                     return self.read_record(fields, member.name)
-            elif member.kind == "dict" and isinstance(value, dict):
+            elif member.kind in DICTIONARIES and isinstance(value, MAPPINGS):
                 keys, items = map(self._read_all, (_within(member, value), value.values()), member.parts, strict=False)
-                return self.collect(dict, zip(keys, items, strict=True))
+                return self.collect(DICTIONARIES[member.kind], zip(keys, items, strict=True))
             elif member.kind in COLLECTIONS and isinstance(value, _ARRAYS):
                 return self.collect(COLLECTIONS[member.kind], self._read_all(_within(member, value), *member.parts))
             elif member.kind == "tuple" and isinstance(value, _ARRAYS) and len(value) == len(member.parts):

@@ -1,6 +1,6 @@
 """Encodes the result of a command, within limits that do not depend on a replica's memory or stack."""
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 from typing import Any
 
 from paxos_impl.library.calls import RESULT_BYTES_MAX, encode
@@ -12,30 +12,10 @@ _PLAIN_DEPTH_MAX = 800
 """msgspec alone takes one."""
 
 
-class _FirstReleaseEncoder(SortingEncoder):
-    """Nodes of the first release agree on the order of a set of numbers, and compare it with this node's."""
-
-    def prepare_set(self, members: Collection[Any]) -> tuple[Any, ...]:
-        if has_fixed_hashes(members):
-            return tuple(members)
-        return super().prepare_set(members)
-
-
-def has_fixed_hashes(values: Collection[Any]) -> bool:
-    return all(hasattr(type(value), "__int__") or _is_fixed_compound(value) for value in values)
-
-
-def _is_fixed_compound(value: Any) -> bool:
-    parts = children(value)
-    return bool(parts) and has_fixed_hashes(parts)
-
-
-def encode_plain(result: Any, as_first_release: bool) -> bytes:
+def encode_plain(result: Any, encoder: type[SortingEncoder]) -> bytes:
     """The result of a hand-written ``apply``."""
-    if not _survey(result, _PLAIN_DEPTH_MAX):
-        return encode(result)
-    encoder = _FirstReleaseEncoder() if as_first_release else SortingEncoder()
-    return encoder.encode(result)
+    has_set = _survey(result, _PLAIN_DEPTH_MAX)
+    return encoder().encode(result) if has_set else encode(result)
 
 
 def encode_typed(result: Any, pack: Callable[[Any], bytes] = pack) -> bytes:

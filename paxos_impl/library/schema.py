@@ -14,6 +14,7 @@ from paxos_impl.library.factories import CONSTANT_FACTORIES
 from paxos_impl.library.values import LEAVES, pack, post_init_of
 
 COLLECTIONS = {"list": list, "vartuple": tuple, "set": set, "frozenset": frozenset}
+DICTIONARIES = {"dict": dict, "frozendict": frozendict}
 RECORDS = ("record", "typeddict")
 OMITTED = "omitted default"
 _LIMITS = ("gt", "ge", "lt", "le", "multiple_of", "pattern", "min_length", "max_length", "tz")
@@ -21,7 +22,7 @@ _LIMITS = ("gt", "ge", "lt", "le", "multiple_of", "pattern", "min_length", "max_
 
 class Type(msgspec.Struct, frozen=True, omit_defaults=True):
     kind: str
-    """One of ``LEAVES``, ``COLLECTIONS`` or ``RECORDS``, or "dict", "tuple", "union", "enum", "literal" or "any"."""
+    """One of ``LEAVES``, ``COLLECTIONS``, ``DICTIONARIES`` or ``RECORDS``, or tuple, union, enum, literal or any."""
     parts: tuple[Type, ...] = ()
     name: str = ""
     """The key of a record's or an enum's ``Definition``."""
@@ -84,15 +85,16 @@ class Catalogue:
             return Type(kind, values=tuple(sorted(info.values, key=repr)))
         if kind == "union":
             return Type(kind, tuple(sorted(map(self.describe, info.types), key=msgspec.json.encode)))
-        if kind in (*LEAVES, *COLLECTIONS, "dict", "tuple"):
+        if kind in (*LEAVES, *COLLECTIONS, *DICTIONARIES, "tuple"):
             parts = [getattr(info, name) for name in ("item_type", "key_type", "value_type") if hasattr(info, name)]
             inner = tuple(map(self.describe, getattr(info, "item_types", parts)))
-            if kind in ("set", "frozenset", "datetime") or (kind == "dict" and inner[0].kind not in LEAVES):
+            if kind in ("set", "frozenset", "datetime") or (kind in DICTIONARIES and inner[0].kind not in LEAVES):
                 self.is_native = False
             self.has_time |= kind == "time"
             return Type(kind, inner, limits=limits)
-        if kind == "custom" and info.cls is not object:
-            raise TypeError(getattr(info.cls, "__name__", info.cls))
+        named = getattr(info, "cls", kind)
+        if named not in (object, "any", "raw", "ext"):
+            raise TypeError(getattr(named, "__name__", named))
         self.is_vague = True
         return Type("any")
 

@@ -15,6 +15,7 @@ from paxos_impl.library.calls import AWAITS_UPGRADE, RESULT_BYTES_MAX, UNENCODAB
 from paxos_impl.library.failures import failure, is_from_signal, raised, refusal, text_of, uncompared
 from paxos_impl.library.key_value import ADAPTED, apply_adapted
 from paxos_impl.library.methods import commands_of, no_such_command
+from paxos_impl.library.old_meanings import Meaning
 from paxos_impl.library.readers import ExactStateBuilder, StateBuilder
 from paxos_impl.library.results import encode_plain, encode_typed
 from paxos_impl.library.transition import Transition, describe, transition_from
@@ -25,7 +26,7 @@ from paxos_impl.state.kv import KeyValueStore
 from paxos_impl.state_machine import StateMachine, check_declarations, has_typed_commands, has_typed_state
 
 STATE_KEY, SCHEMA_KEY, _TUPLES_KEY = "state", "schema", "tuples"
-"""The entries of a snapshot. Earlier releases write and read only the first."""
+"""The entries of a snapshot. Only the first is always there."""
 _PLAIN_RESULTS = frozenset({str, bytes, bool, float})
 _pack_result = LosslessEncoder(refuses_unset=True).pack
 _NONE = encode(None)
@@ -51,14 +52,13 @@ class CallStore:
         self.on_new_machine: Callable[[], None] = lambda: None
         self.own_schema = msgspec.json.encode(describe(machine.__class__)[0]).decode()
         self.schema = ""
-        """The cluster's. Until it has one, values are converted as earlier releases do, because a member may run one."""
+        """The cluster's."""
+        self.meaning = Meaning()
         self.transition: Transition | None = None
         self.may_change_history = False
         self.keeps_tuples = False
         """Whether a hand-written ``restore`` gets tuples where ``snapshot`` had them, instead of lists."""
         self._make_machine = make_machine
-        self.as_first_release = False
-        """Give the results that a node of the first release gives, because one may execute the same commands."""
         self._name = type(machine).__name__
         self._adapted = ADAPTED if isinstance(machine, KeyValueStore) else frozenset()
         is_typed = has_typed_state(type(machine)) or has_typed_commands(type(machine))
@@ -90,7 +90,7 @@ class CallStore:
     def execute(self, command: Command) -> list[Any]:
         machine: Any = self.machine
         try:
-            if command.key in self._adapted and not self.as_first_release:
+            if command.key in self._adapted and self.meaning.hides_tombstones:
                 result = apply_adapted(machine, command.key, _decode_arguments(command.value))
             else:
                 result = machine.apply(command.key, *_decode_arguments(command.value))
@@ -122,7 +122,7 @@ class CallStore:
         return failure(f"{self._describe(command)} returned a result that cannot be encoded: {text_of(error)}")
 
     def _encode_result(self, command: Command, value: Any) -> bytes:
-        return encode(value) if type(value) in SCALARS else encode_plain(value, self.as_first_release)
+        return encode(value) if type(value) in SCALARS else encode_plain(value, self.meaning.encoder)
 
     def _describe(self, command: Command) -> str:
         return f"{self._name}.apply({command.key!r})"
@@ -166,7 +166,7 @@ class CallStore:
         written_with = snapshot.get(SCHEMA_KEY, "")
         transition = self.check_schema(written_with)
         builder = ExactStateBuilder if transition is None or not transition.changes.in_state else StateBuilder
-        token = state_builder.set(builder if self.schema and written_with else None)
+        token = state_builder.set(builder if self.meaning.keeps_objects and written_with else None)
         try:
             state = self._decode_state(snapshot[STATE_KEY])
             self.machine.restore(
@@ -229,7 +229,7 @@ class TypedStore(CallStore):
             return refusal(no_such_command(self._name, command.key, self._commands))
         has_begun = False
         try:
-            args, kwargs = method.decode_arguments(command.value, self.schema != "")
+            args, kwargs = method.decode_arguments(command.value, self.meaning.keeps_objects)
             has_begun = True
             result = method.function(self.machine, *args, **kwargs) if kwargs else method.function(self.machine, *args)
         except BaseException as error:
@@ -260,7 +260,7 @@ class TypedStore(CallStore):
         return encoded
 
     def _unencodable(self, command: Command, value: Any, error: BaseException) -> list[Any]:
-        """Earlier releases have recorded a result with UNSET as a failure, so replicas must go on counting it as one."""
+        """The checksum of results counts one with UNSET as a failure, but its client gets it."""
         if isinstance(error, UnsetField):
             with suppress(*UNENCODABLE):
                 self._commands[command.key].result.check_round_trip(value)

@@ -17,6 +17,7 @@ import msgspec
 
 _BIG_INTEGER, _ZONED_TIME, _COMPOUND_KEY = 113, 114, 115
 """MessagePack extension codes. They are stored in logs and snapshots."""
+MAPPINGS = (dict, frozendict)
 SCALARS = frozenset({type(None), bool, int, float, str, bytes, Decimal, UUID, date, time, timedelta})
 LEAVES = {kind.__name__.lower().removesuffix("type"): kind for kind in (*SCALARS, datetime, bytearray, memoryview)}
 """The types without parts, by their name in a schema."""
@@ -87,7 +88,7 @@ def children(value: Any) -> Collection[Any]:
     """The values directly inside a container or a record."""
     if isinstance(value, (list, tuple, set, frozenset)):
         return value
-    if isinstance(value, dict):
+    if isinstance(value, MAPPINGS):
         return [*value, *value.values()]
     return [getattr(value, name, None) for name in field_names(value.__class__)]
 
@@ -107,7 +108,7 @@ class SortingEncoder:
             return value
         if isinstance(value, (list, tuple)):
             return value if self._are_scalars(value) else tuple(map(self.prepare, value))
-        if isinstance(value, dict):
+        if isinstance(value, MAPPINGS):
             if self._are_scalars(value) and self._are_scalars(value.values()):
                 return value
             return {self.prepare_key(key): self.prepare(item) for key, item in value.items()}
@@ -192,9 +193,9 @@ pack = LosslessEncoder().pack
 
 def find_tuples(value: Any) -> Any:
     """Where a plain value has tuples: whether it is one, and the same for its items by position. None if nowhere."""
-    if not isinstance(value, dict | list | tuple):
+    if not isinstance(value, (*MAPPINGS, list, tuple)):
         return None
-    items = value.values() if isinstance(value, dict) else value
+    items = value.values() if isinstance(value, MAPPINGS) else value
     inside = {place: found for place, item in enumerate(items) if (found := find_tuples(item))}
     return (type(value) is tuple, inside) if inside or type(value) is tuple else None
 

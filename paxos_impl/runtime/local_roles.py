@@ -81,10 +81,6 @@ class LocalRoles:
         """The slot at which this process finished its latest state checksum."""
         return 0
 
-    def may_close_sessions(self) -> bool:
-        """Whether every learner knows the command that releases a session."""
-        return True
-
     def answers_clients(self) -> bool:
         """Whether this process's learner answers clients.
 

@@ -53,7 +53,7 @@ class Examiner:
         """A hand-written ``restore`` may need lists or tuples for the tuples in its snapshot, so both are tried."""
         store = self.store
         findings = self._examine()
-        if not findings.fault or self._is_typed or not store.schema:
+        if not findings.fault or self._is_typed:
             return findings
         store.keeps_tuples = not findings.keeps_tuples
         other = self._examine()
@@ -116,9 +116,7 @@ class Examiner:
     def _fingerprint(self, snapshot: dict[str, Any] | None, outer: dict[str, Any]) -> Fingerprint:
         machine = self.store.machine
         checksum = None if snapshot is None else zlib.crc32(snapshot[STATE_KEY])
-        fingerprint = Fingerprint(sum_attributes(outer | attributes_of(machine), machine), checksum)
-        # Until there is a schema, the node may go back to a release that would miss the paths of classes.
-        return fingerprint if self.store.schema else Fingerprint(fingerprint.without_classes(), checksum)
+        return Fingerprint(sum_attributes(outer | attributes_of(machine), machine), checksum)
 
     def _try_restore(self, snapshot: dict[str, Any], outer: dict[str, Any]) -> tuple[CallStore, str, set[str]]:
         """Returns the copy, its fault, and the attributes that ``restore`` leaves alone. Raises StateMachineError."""
@@ -126,6 +124,7 @@ class Examiner:
         with self.variables.reset(outer):
             copy = self._make_store()
             copy.use_schema(self.store.schema)
+            copy.meaning = self.store.meaning
             machine = copy.machine
             machine.cluster_version = live.cluster_version
             copy_initial = plain_attributes_of(machine)

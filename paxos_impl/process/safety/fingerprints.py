@@ -118,7 +118,7 @@ def _sum_by_path(name: str, root: Any, seen: set[int], is_key: bool = False) -> 
             pending += [(inner, place + key, item) for key, item in entries]
             if shape is not Shape.SEQUENCE and not SCALARS.issuperset(map(type, value)):
                 classes[path] += sum(map(_sum_of_class, (place + key for key, _ in entries), value, strict=False))
-    if not is_key:  # paths of their own, which earlier releases ignore
+    if not is_key:
         sums.update({path + _CLASS: total for path, total in classes.items() if total})
     return {path: total % _MODULUS for path, total in sums.items()}
 

@@ -32,7 +32,7 @@ from paxos_impl.process.safety.versions import (
 )
 from paxos_impl.runtime.context import Context
 from paxos_impl.state.sessions import StateMachine
-from paxos_impl.state_machine import has_typed_commands, has_typed_state
+from paxos_impl.state_machine import has_typed_state
 from paxos_impl.storage.log import AnyRecord, Checkpoint, StorageFault
 
 OTHER_CODE_ADVICE = (
@@ -140,7 +140,7 @@ class CheckingLearner(LibraryLearner):
         return found + self.rollout.problems()
 
     def is_confirmed(self, slot: int) -> bool:
-        return self.machine.level == 0 or self.peers.is_confirmed(slot)  # the first release reports no states
+        return self.peers.is_confirmed(slot)
 
     # -- applying -----------------------------------------------------------------------------------------------------
 
@@ -456,12 +456,8 @@ class CheckingLearner(LibraryLearner):
         return f"has another value in {self.code.name}.{path} than {self.name_of(peer)}, which arose {slots}"
 
     def is_state_outvoted(self) -> bool:
-        """An upgrade that can still be undone never stops a whole cluster.
-
-        Nor does a hand-written ``apply``, because the first release ran one that stores the time.
-        """
-        store = self.machine.store
-        if has_typed_commands(type(store.machine)) and store.transition is None:
+        """An upgrade that can still be undone never stops a whole cluster."""
+        if self.machine.store.transition is None:
             return self.peers.cannot_be_in_majority()
         return self.peers.has_majority_against()
 

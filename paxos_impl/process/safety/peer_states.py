@@ -3,7 +3,7 @@
 Rules
 * Only attributes that **both nodes have** are compared, so an upgrade can add some. ``rollout.py`` checks those.
 * A node that does not vote yet only listens, so newcomers with other code cannot outvote the members.
-* A report travels as a ``Reply``, which nodes of the first release ignore.
+* A report travels as a ``Reply``.
 """
 
 from collections.abc import Callable, Collection

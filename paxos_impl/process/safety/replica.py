@@ -50,9 +50,6 @@ class LibraryReplica(Replica):
         self.learner.awaited_leader = None
         super().on_heartbeat(source, message)
 
-    def may_close_sessions(self) -> bool:
-        return self.learner.machine.level > 0
-
     def rejoin(self) -> None:
         marker = self.context.marker
         slot = self.members().first_slot_of(self.node, marker.since) if marker else None

@@ -88,7 +88,7 @@ class Rollout(Component):
         return self._peers.have_all_been_compared(since_slot) and not self._differing_paths()
 
     def may_replace_log(self, slot: int) -> bool:
-        if self._program.runs_everywhere or self._state.level == 0:  # the first release reports no states
+        if self._program.runs_everywhere:
             return True
         may_differ = self._peers.has_other_code() or (self.is_new_code and not self._peers.has_reports())
         return not may_differ or self._peers.has_majority_for(slot)

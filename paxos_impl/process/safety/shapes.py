@@ -28,7 +28,7 @@ _SHAPES: list[tuple[tuple[type, ...], Shape]] = [
     ((types.NoneType, int, float, str, bytes, enum.Enum), Shape.VALUE),
     ((random.SystemRandom, type, types.MethodType, types.BuiltinFunctionType), Shape.OPAQUE),
     ((random.Random, itertools.count, io.BytesIO, io.StringIO), Shape.VALUE),
-    ((dict, UserDict, ChainMap, types.MappingProxyType), Shape.MAPPING),
+    ((dict, frozendict, UserDict, ChainMap, types.MappingProxyType), Shape.MAPPING),
     ((list, tuple, deque, UserList), Shape.SEQUENCE),
     ((set, frozenset), Shape.SET),
     ((StateMachine, types.SimpleNamespace, queue.Queue), Shape.OBJECT),
@@ -91,7 +91,7 @@ def plain_attributes_of(machine: StateMachine) -> dict[str, bytes]:
 @functools.cache
 def is_mutable(kind: Any) -> bool:
     options = getattr(kind, "__dataclass_params__", None) or getattr(kind, "__struct_config__", None)
-    return not issubclass(kind, tuple | frozenset) and not getattr(options, "frozen", False)
+    return not issubclass(kind, tuple | frozenset | frozendict) and not getattr(options, "frozen", False)
 
 
 @functools.cache

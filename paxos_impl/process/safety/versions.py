@@ -1,15 +1,13 @@
 """The cluster's class, version, schema and level. They are replicated, so they change at the same slot on every node.
 
-The *version* is the user's ``code_version``. The *level* is the library's own: 0 as long as a member may run the first
-release, which knows none of this, 1 as long as one may know no schemas, and 2 afterwards. The built-in store needs only 1.
+The *version* is the user's ``code_version``. The *level* is the library's own (``old_meanings.py``).
 
 Rules
-* They rise by a decree, which a leader proposes once **every member** has announced that it runs such code.
+* The code changes by a decree, which a leader proposes once **every member** has announced that it runs that code.
   If one has already executed commands with it, the members compare their states first (``rollout.py``).
-* A new cluster has no history to protect, so its first slot sets all but the level without waiting.
-* Nodes of the first release must ignore all this. So the decrees are checksum decrees with a key, the notices are
-  checksums of slots below 1, and a snapshot has the values in a further field.
-* Likewise, the schema and a level above 1 are in the decree's ``expected``, and in yet another field of a snapshot.
+* A leader **takes no call below today's level**. It raises the level first, without waiting for the members.
+* The decrees are checksum decrees with a key, and the notices are checksums of slots below 1.
+* The schema and a level above 1 are in the decree's ``expected``, and in the last field of a snapshot.
 """
 
 import zlib
@@ -19,7 +17,8 @@ from typing import Any
 import msgspec
 
 from paxos_impl.extensions.decrees import CHECKSUM, CHECKSUMS
-from paxos_impl.library.calls import AWAITS_UPGRADE, CallSessions
+from paxos_impl.library.calls import AWAITS_UPGRADE, CALL, CallSessions
+from paxos_impl.library.old_meanings import LEVEL, meaning_of
 from paxos_impl.messages import BUSY, Ballot, Command, StateChecksum
 from paxos_impl.process.safety.code import Code, program_of
 from paxos_impl.proposer import Proposer
@@ -28,7 +27,6 @@ from paxos_impl.proposing.states import LEADING
 from paxos_impl.runtime.context import Context
 from paxos_impl.state.sessions import StateImage, StateWithMembers
 
-LEVEL = 2
 NEW_CHECKSUM = "new-checksum"
 """Level 2 has begun, whose checksum of results ignores the order of dictionaries."""
 UPGRADE = "upgrade"
@@ -71,15 +69,17 @@ class VersionedState(CallSessions):
         self.name = name
         self.version = version
         self.level = level
-        self.store.as_first_release = level == 0
+        self.store.meaning = meaning_of(level, schema)
         if version > 1:
             self.store.machine.cluster_version = version
 
+    def has_old_level(self) -> bool:
+        return self.level < (1 if self.code.is_built_in else LEVEL)
+
     def is_current(self) -> bool:
         """Whether the cluster has moved on to this node's code."""
-        if (self.name, self.version) != (self.code.name, self.code.version):
-            return False
-        return self.level > 0 if self.code.is_built_in else self.level == LEVEL and self.store.transition is None
+        is_own = (self.name, self.version) == (self.code.name, self.code.version)
+        return is_own and self.store.transition is None and not self.has_old_level()
 
     def apply_decree(self, slot: int, decree: Command) -> bool:
         if decree.key == UPGRADE:
@@ -95,7 +95,7 @@ class VersionedState(CallSessions):
             if self.level < LEVEL <= level and slot > 1:
                 self.decrees.add(NEW_CHECKSUM)
             self._set(name, max(version, self.version), max(level, self.level), schema)
-        elif decree.key == COMPARE_STATES and self.level:
+        elif decree.key == COMPARE_STATES:
             self.decrees.add(COMPARE_STATES)
         elif decree.key == EXAMINE and self.store.transition:
             self.decrees.add(EXAMINE)
@@ -135,6 +135,8 @@ class UpgradingProposer(Proposer):
         self._has_executed_calls: dict[int, bool] = {}
         self._same_code: dict[int, tuple[int, int]] = {}
         """Peer -> (its incarnation, the time) when it last announced this node's code."""
+        self._upgrade: tuple[Ballot, int] | None = None
+        """The ballot of the last upgrade that this node has proposed, and a slot that follows the inherited ones."""
         self.handlers[StateChecksum] = self.on_notice
         self.on_timer("announce", self.on_announcement_due)
 
@@ -147,15 +149,14 @@ class UpgradingProposer(Proposer):
             return
         for peer in self.replicated.members.latest.keys() - {self.node}:
             self.send(peer, StateChecksum(*self.announcement(), asks=True))
-        if self.is_unanimous():
-            self.on_unanimous()
+        self.upgrade_if_due()
         self.set_timer("announce", self.config.heartbeat_ns)
 
     def announcement(self) -> tuple[int, int]:
         return self._announcement
 
     def on_unanimous(self) -> None:
-        self.propose_upgrade(LEVEL)
+        self.propose_upgrade()
 
     def on_notice(self, source: int, notice: StateChecksum) -> None:
         if notice == PLEASE_COMPARE_STATES:
@@ -168,7 +169,7 @@ class UpgradingProposer(Proposer):
                 self.send(source, StateChecksum(*self.announcement()))
 
     def is_unanimous(self) -> bool:
-        if self.replicated is None:
+        if self.replicated is None or program_of(self.context).runs_everywhere:
             return True
         since_ns = self.context.now_ns - self.config.election_timeout_ns
         ready = {
@@ -181,16 +182,48 @@ class UpgradingProposer(Proposer):
     def on_leading(self) -> None:
         """The decree precedes this leader's first command, so after a stopped upgrade all commands see the new version."""
         super().on_leading()
-        if self.replicated is not None and self.replicated.is_current():
-            return
+        if self.replicated is None or not self.replicated.is_current():
+            self.upgrade_if_due()
+
+    def upgrade_if_due(self) -> None:
         if self.is_unanimous():
             self.on_unanimous()
-        elif self.slots.next_slot == 1:
-            self.propose_upgrade(level=0)
+        state = self.replicated
+        applied, _ = self.local.progress()
+        if state is None or not state.has_old_level() or applied < self.slots.last_open:
+            return
+        if state.name:  # the members may still run that code
+            self.propose_code(state.name, state.version, state.store.schema or self._schema)
+        else:
+            self.propose_upgrade()
 
-    def propose_upgrade(self, level: int) -> None:
-        extension = [level, self._schema] if self._schema else None
-        self.propose_decree(UPGRADE, [self.code.name, self.code.version, min(level, 1)], extension)
+    def take(self, command: Command) -> None:
+        if command.f == CALL and not self.has_todays_level():
+            self.upgrade_if_due()
+            self.requests.reply(command, BUSY)
+        elif self.read_only.skips_log(command):
+            self.read_only.add(command)
+        elif self.replicated and self.replicated.store.awaits_upgrade(command):
+            self.requests.reply(command, BUSY, AWAITS_UPGRADE)
+        else:
+            self.requests.enqueue(command)
+
+    def has_todays_level(self) -> bool:
+        """A proposal is not enough: an election could lose it, and keep the call in the next slot."""
+        if self.replicated is not None:
+            return not self.replicated.has_old_level()
+        if self._upgrade is None:
+            return False
+        ballot, slot = self._upgrade
+        return ballot == self.leadership.ballot and self.slots.commit >= slot
+
+    def propose_upgrade(self) -> None:
+        self.propose_code(self.code.name, self.code.version, self._schema)
+
+    def propose_code(self, name: str, version: int, schema: str) -> None:
+        if self.may_propose_decree():
+            self._upgrade = (self.leadership.ballot, self.slots.next_slot)
+            self.propose_decree(UPGRADE, [name, version, 1], [LEVEL, schema] if schema else None)
 
     def may_propose_decree(self) -> bool:
         return self.leadership.state == LEADING and CHECKSUMS not in self.requests.in_progress
@@ -209,7 +242,7 @@ class _Examination(msgspec.Struct, frozen=True):
 
 
 class SchemaProposer(UpgradingProposer):
-    """The proposer for a user's class. A call on which old and new members disagree waits at its client."""
+    """The proposer for a user's class."""
 
     _examination: _Examination | None = None
 
@@ -223,18 +256,18 @@ class SchemaProposer(UpgradingProposer):
 
     def on_unanimous(self) -> None:
         if self.replicated is None or program_of(self.context).runs_everywhere:
-            self.propose_upgrade(LEVEL)
+            self.propose_upgrade()
             return
         peers = self.replicated.members.latest.keys() - {self.node}
         incarnations = {peer: self.local.incarnation_of(peer) for peer in peers}
         may_differ = any(self._has_executed_calls[peer] or self.rollout.has_executed_calls() for peer in peers)
         asked = self._examination
         if not may_differ:
-            self.propose_upgrade(LEVEL)
+            self.propose_upgrade()
         elif asked is None or asked.incarnations != incarnations:
             self.propose_examination(incarnations)
         elif self.rollout.have_equal_states(asked.slot):
-            self.propose_upgrade(LEVEL)
+            self.propose_upgrade()
         elif self.replicated.examine_slot < asked.slot and asked.ballot != self.leadership.ballot:
             self.propose_examination(incarnations)  # an election may have lost it
 
@@ -242,15 +275,3 @@ class SchemaProposer(UpgradingProposer):
         if self.may_propose_decree():
             self._examination = _Examination(incarnations, self.leadership.ballot, self.slots.next_slot)
             self.propose_decree(EXAMINE)
-
-    def is_unanimous(self) -> bool:
-        return program_of(self.context).runs_everywhere or super().is_unanimous()
-
-    def take(self, command: Command) -> None:
-        store = self.replicated.store if self.replicated else None
-        if self.read_only.skips_log(command):
-            self.read_only.add(command)
-        elif store and store.transition and store.awaits_upgrade(command):
-            self.requests.reply(command, BUSY, AWAITS_UPGRADE)
-        else:
-            self.requests.enqueue(command)

@@ -9,6 +9,7 @@ from functools import reduce
 import pytest
 
 from paxos_impl import CommandFailed, StateMachine
+from paxos_impl.library.old_meanings import meaning_of
 from tests.paxos_impl.library.one_store import OneStore
 
 
@@ -104,5 +105,5 @@ def test_equal_sets_give_equal_results(wrap):
 
 def test_numbers_keep_their_order_beside_nodes_of_the_first_release():
     machine = with_apply(lambda: [{8, 1}, set("badcfe")])
-    machine.store.as_first_release = True
+    machine.store.meaning = meaning_of(0, "")
     assert machine.call("run") == [[8, 1], list("abcdef")]

@@ -3,6 +3,7 @@
 import pytest
 
 from paxos_impl import CommandFailed, KeyValueStore
+from paxos_impl.library.old_meanings import meaning_of
 from paxos_impl.state.kv import MAX_LIST
 from tests.paxos_impl.library.one_store import OneStore
 
@@ -34,7 +35,7 @@ def test_append_to_a_full_list_changes_nothing(values, command):
 
 
 def test_log_of_the_first_release_keeps_its_results(values):
-    values.store.as_first_release = True
+    values.store.meaning = meaning_of(0, "")
     assert values.call("append", "full", "new") == MAX_LIST
     assert values.call("cas", "gone", None, "back") == [False, {"tombstone": None}]
 

@@ -54,7 +54,7 @@ def examine_in_a_millisecond(monkeypatch):
 
 
 class Nodes(HandCluster):
-    def __init__(self, machine, snapshot_every=5000):
+    def __init__(self, machine, snapshot_every=5000, started=(0, 1, 2)):
         super().__init__(founded=True)
         self.configs = make_configs(3, False, Settings(snapshot_every=snapshot_every))
         self.disks = self.disks[:3]
@@ -62,7 +62,7 @@ class Nodes(HandCluster):
         self.oracles = SimpleNamespace(observe=lambda *_: None)
         self.seq = 0
         self.last_parts = {}
-        self.run(machine, 0, 1, 2)
+        self.run(machine, *started)
         self.session = self.open(self.leader(), CLIENT)
 
     def run(self, machine, *nodes, accept_replay=""):

@@ -22,6 +22,7 @@ from tests.paxos_impl.process.test_tcp import make_certificate
 pytestmark = pytest.mark.slow
 
 FIRST, TYPED, WITH_SCHEMA = "59b63bc1", "836d97cc", "e597d581"
+OLDEST_PEER = "070f097c"
 ROOT = Path(__file__).parents[4]
 PATIENCE_S = 60
 FILL = """
@@ -42,11 +43,37 @@ with Cluster(Shop, 3, sys.argv[1] + "/data", settings=Settings(snapshot_every=7)
         client.call("put", Item(serial, Status.DONE))
     cluster.backup(sys.argv[1] + "/backup", 60)
 """
+FILL_AT_FIRST_LEVEL = """
+import sys
+from paxos_impl import Cluster, KeyValueStore
+from paxos_impl.process.safety.versions import UpgradingProposer
+UpgradingProposer.is_unanimous = lambda self: False  # as when a member starts late
+with Cluster(KeyValueStore, 3, sys.argv[1] + "/data") as cluster:
+    call = cluster.client(60).call
+    call("write", "kept", "1")
+    call("delete", "lock")
+    assert call("cas", "lock", None, "ann") == [False, {"tombstone": None}]
+    cluster.backup(sys.argv[1] + "/backup", 60)
+"""
+FILL_FROZEN = """
+import sys
+from paxos_impl import Cluster, StateMachine
+class Flags(StateMachine):
+    values: frozendict[str, int] = frozendict()
+    def put(self, name: str) -> int:
+        self.values |= {name: 1}
+        return len(self.values)
+with Cluster(Flags, 3, sys.argv[1]) as cluster:
+    assert cluster.client(60).call("put", sys.argv[2]) == int(sys.argv[2])
+    if sys.argv[2] == "3":
+        assert cluster.status().health == "healthy"
+"""
 
 
 @pytest.fixture(scope="module")
 def release(request, tmp_path_factory):
-    command = ["git", "archive", request.param, "paxos_impl", "harness/__init__.py", "harness/_compat"]
+    others = [] if request.param == OLDEST_PEER else ["harness/__init__.py", "harness/_compat"]
+    command = ["git", "archive", request.param, "paxos_impl", *others]
     archive = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
     if archive.returncode:
         pytest.skip("this clone has no history")
@@ -77,6 +104,23 @@ def test_old_directory_opens_only_with_its_class(release, tmp_path, tmp_path_fac
             assert cluster.client(PATIENCE_S).call("values") == list(range(25))
 
 
+@pytest.mark.parametrize("release", [OLDEST_PEER], indirect=True)
+def test_commands_that_were_logged_at_the_first_level_keep_their_effect(release, tmp_path):
+    assert start_python(release, "-c", FILL_AT_FIRST_LEVEL, tmp_path).wait(PATIENCE_S) == 0
+    restore(tmp_path / "backup", tmp_path / "restored")
+    for name in ("data", "restored"):
+        with Cluster(KeyValueStore, 3, tmp_path / name) as cluster:
+            call = cluster.client(PATIENCE_S).call
+            assert call("read", "kept") == "1"
+            assert call("cas", "lock", None, "bob") == [True, None]
+
+
+@pytest.mark.parametrize("release", [OLDEST_PEER], indirect=True)
+def test_frozendict_of_an_old_directory_continues(release, tmp_path):
+    for count, source in enumerate((release, ROOT, ROOT), 1):
+        assert start_python(source, "-c", FILL_FROZEN, tmp_path, str(count)).wait(PATIENCE_S) == 0
+
+
 @pytest.mark.parametrize("release", [TYPED, *at_night(WITH_SCHEMA)], indirect=True)
 def test_typed_directory_and_backup_keep_their_meaning(release, tmp_path):
     design = Design("dataclass", "dict[int, Item] = {}", (("status", "Status"),))
@@ -94,7 +138,7 @@ def test_typed_directory_and_backup_keep_their_meaning(release, tmp_path):
                 assert client.call("content") == ([shop.Item(serial, shop.Status.DONE) for serial in range(9)], 0)
 
 
-@pytest.mark.parametrize("release", [*at_night(FIRST, TYPED), WITH_SCHEMA], indirect=True)
+@pytest.mark.parametrize("release", [OLDEST_PEER], indirect=True)
 @pytest.mark.skipif(not shutil.which("openssl"), reason="openssl is not installed")
 def test_rolling_upgrade_with_tls_under_load_keeps_every_command(release, tmp_path):
     certificate = make_certificate(tmp_path, "trusted")

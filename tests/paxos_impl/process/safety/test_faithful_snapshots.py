@@ -60,7 +60,7 @@ def examine(machine=Box, **attributes):
     ("attributes", "fault"),
     [
         ({"content": {"a": [1, Decimal("2.5")]}}, "Box.content['a'][1] is Decimal('2.5')"),
-        ({"content": [(1, 2)]}, "Box.content[0] is (1, 2) (tuple)"),
+        ({"content": [{1, 2}]}, "Box.content[0] is {1, 2} (set)"),
         ({"content": {Decimal(1): 2}}, "Box.content has a key that is Decimal"),
         ({"content": {"seats": {Point(1): 2}}}, "Box.content['seats'], which is {Point(x=1): 2}"),
         ({"content": {"a": 1, "b": 2**70}}, "Box.content['b']"),

@@ -87,11 +87,10 @@ def test_states_are_compared_under_steady_load_within_the_budget():
         load()
 
 
-def test_own_apply_without_a_majority_reports_and_keeps_serving():
+def test_own_apply_without_a_majority_stops_too():
     nodes = Nodes(edited(Till, worth=lambda self, amount: id(self)))
     nodes.call("tip", 1)
-    assert not reasons_for_stopping(nodes)
-    assert "Till.total" in nodes.learner(0).problems()[0]
+    assert "Till.total" in reasons_for_stopping(nodes)[0]
 
 
 @pytest.mark.parametrize("machine", [Purse, Till])

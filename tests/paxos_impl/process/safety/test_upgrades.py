@@ -10,7 +10,7 @@ from harness.paxos.backends.simulated.disk import SimulatedDisk
 from paxos_impl import Cluster, KeyValueStore, SetupError
 from paxos_impl.library.comparing import ResultsDiffer
 from paxos_impl.library.stores import HistoryDiffers
-from paxos_impl.messages import MALFORMED, Command, Request
+from paxos_impl.messages import Command, Request
 from paxos_impl.process.safety import slices
 from paxos_impl.process.safety.history import FILE_NAME, History, Results
 from paxos_impl.process.safety.parts import make_parts
@@ -292,15 +292,10 @@ def test_slow_batch_is_applied_in_slices(monkeypatch):
     assert len({nodes.learner(node).applier.outcomes for node in ALL}) == 1
 
 
-def test_session_is_released_only_when_every_member_knows_how():
+def test_closed_session_is_released():
     nodes = Nodes(Till)
-    state = nodes.learner(0).machine
-    close = Command(CLIENT, 1, nodes.session, "close", "")
-    state.level = 0
-    assert nodes.execute(0, close).status == MALFORMED
-    state.level = 1
-    nodes.execute(0, close)
-    assert not state.sessions
+    nodes.execute(0, Command(CLIENT, 1, nodes.session, "close", ""))
+    assert not nodes.learner(0).machine.sessions
 
 
 def test_damaged_history_loses_entries_and_invents_none():
