@@ -19,7 +19,6 @@ from paxos_impl.process.admin.link import Link
 from paxos_impl.process.admin.status import Finding, Report, Status, leader_among, summarise
 
 PAUSE_S = 0.05
-OLD_RELEASE = "it runs an older release of the library; upgrade it"
 _ELECTION_S = 2.0
 """How long ``status`` waits for an election to end."""
 _HURRIED_S = 1.0
@@ -73,7 +72,6 @@ class Console(ABC):
                 if not reason or not is_hurried:
                     reason = "; ".join(["no leader answered", *errors])
             else:
-                refuse_old_release(findings[leader], failure)
                 try:
                     with closing(self._open(findings[leader], until_s)) as link:
                         return task(link, findings)
@@ -107,15 +105,7 @@ class LocalConsole(Console):
 
 
 def report_of(link: Link) -> Report:
-    reply = link.ask(STATUS)
-    if reply.status != OK:
-        return Report(leads=reply.status == MALFORMED, problems=[OLD_RELEASE])
-    return result_of(reply, Report)
-
-
-def refuse_old_release(node: Finding, failure: str) -> None:
-    if node.report and OLD_RELEASE in node.report.problems:
-        raise SetupError(f"{failure}, because of {node.name}: {OLD_RELEASE} first")
+    return result_of(link.ask(STATUS), Report)
 
 
 def result_of[Result](reply: Reply, kind: type[Result]) -> Result:

@@ -17,7 +17,7 @@ class Report(msgspec.Struct, frozen=True):
     ballot: Ballot = NO_BALLOT
     applied: int | None = None
     members: list[int] | None = None
-    """None if the node has separate roles, or is of a release that does not report."""
+    """None if the node has separate roles."""
     unheard: list[int] = []
     """The members that have not answered this leader lately."""
     problems: list[str] = []

@@ -9,7 +9,7 @@ from ssl import SSLContext
 
 from paxos_impl.errors import NotExecuted, OutcomeUnknown, SetupError
 from paxos_impl.messages import BUSY, MALFORMED, NO_NODE, OK, UNKNOWN_SLOT
-from paxos_impl.process.admin.console import PAUSE_S, Console, refuse_old_release, report_of, result_of
+from paxos_impl.process.admin.console import PAUSE_S, Console, report_of, result_of
 from paxos_impl.process.admin.desk import DIGEST, ENROL
 from paxos_impl.process.admin.link import ANSWER_S, Link
 from paxos_impl.process.admin.status import Finding, summarise
@@ -173,8 +173,6 @@ class _Change:
             raise ConnectionError("it is no longer the leader")
 
     def _checked_number(self, findings: dict[int, Finding]) -> int:
-        for finding in findings.values():
-            refuse_old_release(finding, self.failure)
         number = next((node for node, one in findings.items() if self._node in (one.name, one.address)), None)
         if self._is_adding:
             if number is None or findings[number].report is None:

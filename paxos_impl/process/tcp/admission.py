@@ -20,8 +20,6 @@ from paxos_impl.process.tcp.roster import fits_greeting
 from paxos_impl.process.tcp.wire import NO_POSITION, VERSION, Hello, LogPosition, Refusal, Sighting
 from paxos_impl.storage.log import StorageFault
 
-_NEW_DIRECTORY = "has a new directory, so it has forgotten its promises"
-"""Older releases send only these words."""
 _FOREIGN = "the directories belong to different clusters; a restored cluster is a new one"
 
 
@@ -107,11 +105,7 @@ class Admission:
     def on_refusal(self, peer: int, refusal: Refusal) -> None:
         """Raises DirectoryRefused if the peer is right to refuse this node."""
         hello = refusal.hello
-        if hello is None:
-            is_new_to_peer = f"r{peer}" not in self._met_before and not self._identity.origin
-            if is_new_to_peer and refusal.reason.startswith(f"r{self.node} {_NEW_DIRECTORY}"):
-                self._stop_for_good(f"r{peer} knows that {self._with_remedy(self.node, _NEW_DIRECTORY)}")
-        elif hello.sender == peer and self._problem_with_cluster(hello) is None:
+        if hello is not None and hello.sender == peer and self._problem_with_cluster(hello) is None:
             self._problem_with_directories(hello)
 
     def on_position(self, peer: int, position: LogPosition) -> None:
@@ -138,6 +132,8 @@ class Admission:
             return f"the sides belong to different clusters, {hello.cluster[:80]!r} and {self._identity.cluster!r}"
         if _is_client(hello):
             return None
+        if not hello.founders:
+            return "a node runs a release before 0.12.0; stop all nodes, upgrade them, and start them again"
         if hello.members != self._members:
             return "the sides belong to different clusters, or were given different lists of addresses"
         if hello.sender == self.node or not 0 <= hello.sender < max(self.founders, len(hello.addresses)):
@@ -252,7 +248,7 @@ def _fault_of(hello: Hello, seen: Sighting | None) -> str:
         return ""
     if hello.disk != seen.disk:
         if not hello.rejoined:
-            return _NEW_DIRECTORY
+            return "has a new directory, so it has forgotten its promises"
         if hello.starts and hello.incarnation <= seen.incarnation:
             return "has had a newer directory than this one"
         return ""

@@ -17,7 +17,7 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 
-from paxos_impl.messages import ADAPTIVE_MESSAGES, FIRST_CLIENT_ADDRESS, NO_NODE, AnyMessage
+from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_NODE, AnyMessage
 from paxos_impl.process.mailbox import UNREADABLE
 from paxos_impl.process.network import Delivery
 from paxos_impl.process.tcp import wire
@@ -53,7 +53,6 @@ class _Connection:
         "heard_s",
         "incarnation",
         "is_connecting",
-        "is_old_peer",
         "is_waiting_for_room",
         "remote",
         "sender",
@@ -73,8 +72,6 @@ class _Connection:
         self.is_connecting = dialed != NO_NODE
         self.is_waiting_for_room = False
         self.takes_positions = False
-        self.is_old_peer = False
-        """A node of a release that would close the connection on one of the ``ADAPTIVE_MESSAGES``."""
 
     @property
     def is_peer(self) -> bool:
@@ -136,8 +133,6 @@ class NodeNetwork:
             limit = PEER_UNSENT_BYTES_MAX if target < FIRST_CLIENT_ADDRESS else CLIENT_UNSENT_BYTES_MAX
             if len(connection.stream.unsent) > limit:
                 continue
-            if connection.is_old_peer:
-                messages = [message for message in messages if type(message) not in ADAPTIVE_MESSAGES]
             if messages != encoded_messages:  # a leader sends the same Accept to every peer
                 encoded_messages = messages
                 data = wire.frame(messages)
@@ -239,7 +234,6 @@ class NodeNetwork:
         connection.sender = hello.sender
         connection.incarnation = hello.incarnation
         connection.takes_positions = hello.position != wire.NO_POSITION
-        connection.is_old_peer = connection.is_peer and not hello.adaptive
         connection.stream.frame_bytes_max = wire.FRAME_BYTES_MAX if connection.is_peer else wire.REQUEST_BYTES_MAX
         if not is_accepted:
             connection.stream.send(wire.frame([]))  # the other side has heard nothing for a round trip

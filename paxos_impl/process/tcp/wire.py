@@ -62,7 +62,7 @@ class Hello(msgspec.Struct, frozen=True, omit_defaults=True, tag="paxos-hello"):
     disk: str = ""
     rejoined: bool = False
     addresses: tuple[str, ...] = ()
-    """The roster. Older releases send neither this field nor the following ones, most of which ``Identity`` explains."""
+    """The roster. ``Identity`` explains most of the following fields."""
     origin: str | None = ""
     founding_disks: dict[str, str] = {}
     starts: dict[int, str] = {}
@@ -75,7 +75,7 @@ class Hello(msgspec.Struct, frozen=True, omit_defaults=True, tag="paxos-hello"):
     sighting: Sighting | None = None
     """The sender's sighting of the receiver."""
     adaptive: bool = False
-    """The sender can decode ``ADAPTIVE_MESSAGES``."""
+    """Always true, because nodes of 0.12.0 read it."""
     founders: int = 0
     """With how many nodes the cluster was created."""
     code: str = ""

@@ -2,6 +2,7 @@
 
 import shutil
 
+import msgspec
 import pytest
 
 from paxos_impl import SetupError
@@ -110,10 +111,9 @@ def test_peer_needs_a_class_name_in_common(tmp_path, meet):
     assert meet(ledger, start(1, tmp_path / "r1", classes=("Book", "Ledger"))) == "accepted"
 
 
-def test_refusal_of_an_older_release_stops_an_emptied_node(tmp_path):
-    refusal = Refusal("r2 has a new directory, so it has forgotten its promises; stop it")
-    with pytest.raises(DirectoryRefused):
-        start(2, tmp_path).on_refusal(0, refusal)
+def test_peer_of_a_release_before_the_last_stop_is_refused(tmp_path):
+    hello = msgspec.structs.replace(start(0, tmp_path / "r0").hello, founders=0)
+    assert "stop all nodes" in start(1, tmp_path / "r1").problem_with(hello)
 
 
 @pytest.mark.parametrize(("source", "reason"), [("copy", "r1 is an old copy"), ("other", "r1 belongs to another")])

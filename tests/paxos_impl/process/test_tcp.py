@@ -19,7 +19,7 @@ from hypothesis import strategies as st
 
 from benchmarks.peers import free_ports
 from paxos_impl import Admin, NotExecuted, SetupError, connect
-from paxos_impl.messages import Accept, Command, Probe, Request
+from paxos_impl.messages import Accept, Command, Request
 from paxos_impl.process.identity import open_identity
 from paxos_impl.process.tcp import handshake, node_network, wire
 from paxos_impl.process.tcp.addresses import Address, parse_address, parse_addresses
@@ -217,16 +217,6 @@ def test_strangers_cannot_lock_a_peer_or_a_client_out(tmp_path, monkeypatch):
         assert endpoint.delivers(peer, accept)
         assert endpoint.delivers(client, REQUEST)
         assert endpoint.delivers(endpoint.open(endpoint.peer_hello(sender=1)), accept)
-
-
-@pytest.mark.parametrize("adaptive", [True, False])
-def test_peer_of_an_older_release_gets_only_messages_that_it_can_decode(endpoint, adaptive):
-    accept = Accept((1, 0), 1, (), 0)
-    peer = endpoint.open(endpoint.peer_hello(adaptive=adaptive))
-    assert endpoint.delivers(peer, accept)
-    endpoint.network.send_all([(0, Probe(1)), (0, accept)])
-    peer.shutdown(socket.SHUT_WR)
-    assert wire.frame([Probe(1), accept] if adaptive else [accept]) in endpoint.answer_before_closing(peer)
 
 
 def test_silent_peer_and_unfinished_handshake_are_closed_but_an_idle_client_is_not(endpoint, monkeypatch):
