@@ -102,7 +102,7 @@ def _with_recovery_times(model: RunModel) -> RunModel:
         return model
     starts_ns = fault_starts_ns(model.fault_rows, model.started_ns)
     level = service_level(
-        model.attempts, model.duration_ns, model.healed_ns, starts_ns=starts_ns, measured=model.plugin_outages
+        model.attempts, model.duration_ns, model.healed_ns, starts_ns=starts_ns, measured=model.own_outages
     )
     recovery = level.recovery
 

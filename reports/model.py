@@ -22,7 +22,6 @@ import numpy.typing as npt
 
 from harness.checkers.case import Case
 from harness.checkers.recorded.availability import UNMEASURED, service_level_of
-from harness.plugins.registry import plugin_for
 from harness.record.availability import Attempt, Availability, weak_reads_in, window_width_ns
 from harness.record.fault_reach import NodeEvent
 from harness.record.latency import is_in_percentiles, unstarted_due_ns
@@ -35,6 +34,7 @@ from harness.record.results import CheckResult, FaultResult, Results, ShrinkFact
 from harness.record.rows import NO_NODE, FaultEvent, RecordedRun
 from harness.record.service_level import ServiceLevel, service_level, side_loads_in, stored_causes
 from harness.record.unstarted import count_unstarted
+from harness.system_kind import kind_for
 from harness.systems.loading.declared import NOTE, Declared
 from harness.text.lists import joined
 from nemesis.faults import KINDS, custom
@@ -253,7 +253,7 @@ class RunModel:
         due_ns = np.minimum(table["intended_ns"], table["invoke_ns"])
         is_weak = table["kind"].isin(weak_reads_in(self.typed_plan, self.fault_rows))
         columns = (due_ns, table["invoke_ns"], table["end_ns"], table["outcome"] == "ok", table["reads"], is_weak)
-        has_nodes = self.typed_plan is not None and plugin_for(self.typed_plan).asks_one_node
+        has_nodes = self.typed_plan is not None and kind_for(self.typed_plan).asks_one_node
         nodes = table["node"].tolist() if has_nodes else repeat(NO_NODE)
         return list(map(Attempt, *(column.tolist() for column in columns), nodes, strict=False))
 
@@ -263,18 +263,17 @@ class RunModel:
         return Case(RecordedRun(self.directory), self.typed_plan) if self.typed_plan else None
 
     @cached_property
-    def plugin_outages(self) -> Availability | None:
+    def own_outages(self) -> Availability | None:
         """None if the outages follow from the history."""
         with suppress(*DAMAGE_ERRORS):
-            return self._case.plugin_outages if self._case else None
+            return self._case.own_outages if self._case else None
         return None
 
     @cached_property
     def inferred_terms(self) -> list[Term]:
-        """Who led when, if the plug-in can tell from what the nodes printed."""
-        terms_of = plugin_for(self._case.plan).terms if self._case else None
+        """Who led when, if that follows from what the nodes printed."""
         with suppress(*DAMAGE_ERRORS):
-            return list(terms_of(self._case)) if terms_of else []
+            return list(kind_for(self._case.plan).terms(self._case)) if self._case else []
         return []
 
     @property
@@ -291,7 +290,7 @@ class RunModel:
             unstarted=count_unstarted(self.fault_rows, None if healed_ns is None else self.started_ns + healed_ns),
             without_majority=self._without_majority(),
             starts_ns=fault_starts_ns(self.fault_rows, self.started_ns),
-            measured=self.plugin_outages,
+            measured=self.own_outages,
         )
         return msgspec.structs.replace(level, causes=self._outage_causes(level)) if level.all_outages() else level
 

@@ -2,7 +2,7 @@
 
 Throughout, ``given`` holds the options that the user gave, as ``options.normalized`` returns them. ``named`` is the
 system that the user named, or "" for the built-in Paxos. The functions with ``black_box`` in their names are called
-through ``plugins/black_box.toml``.
+through ``AnyProgram``.
 """
 
 import os
@@ -20,9 +20,9 @@ from harness.backends.registry import BACKENDS
 from harness.campaigns.tasks import Task
 from harness.errors import UserError
 from harness.own_files import name_of
-from harness.plugins.registry import plugin_for, plugin_named
 from harness.runs.plan_file import complete_plan, read_plan, stale_copy_note, without_defaults
 from harness.runs.system_plan import PlanOptions, plan_for, system_used
+from harness.system_kind import kind_for, kind_named
 from harness.systems.loading.find import DEFAULT_SYSTEM
 from harness.systems.loading.from_plan import named_system
 from harness.systems.loading.pickling import stored
@@ -65,8 +65,7 @@ def task_maker(
         # In a campaign, the seed option is the first of many seeds, which replace that of the plan.
         plan = given_plan(system, _without(given, "seed") if campaign else given, listener)
         return lambda seed: _task(plan if seed is None else replace(plan, seed=seed), generated=False)
-    make_task: TaskMaker = plugin_named(named).tasks(named, given, backend, simulated)
-    return make_task
+    return kind_named(named).tasks(named, given, backend, simulated)
 
 
 def _with_checkers(task: Task, checkers: tuple[UserCode, ...]) -> Task:
@@ -87,7 +86,7 @@ def black_box_tasks(named: str | SystemUsed, given: dict[str, Any], backend: str
         with loading(system_used(plan_options).name):
             plan = plan_for(replace(plan_options, seed=seed))
         # The scheduler adapts generated plans during the run. Avoid that in virtual time, where replays must be exact.
-        adapts = not virtual and plugin_for(plan).checks_answers  # it goes by the clients' answers
+        adapts = not virtual and kind_for(plan).checks_answers  # it goes by the clients' answers
         return _task(replace(plan, settle_ns=given.get("settle_ns", plan.settle_ns)), generated=adapts)
 
     return task
@@ -96,8 +95,7 @@ def black_box_tasks(named: str | SystemUsed, given: dict[str, Any], backend: str
 def steady_plan(system: SystemLike, given: dict[str, Any]) -> Plan:
     """Return a plan without faults in which nothing varies with the seed, for measurements."""
     named = _system_spec(system)
-    plan: Plan = plugin_named(named).steady_plan(named, given)
-    return plan
+    return kind_named(named).steady_plan(named, given)
 
 
 def steady_black_box_plan(named: str | SystemUsed, given: dict[str, Any]) -> Plan:
@@ -128,8 +126,7 @@ def given_plan(system: SystemLike | SystemUsed, given: dict[str, Any], listener:
             plan = read_plan(Path(source), plan_options)
     if system == DEFAULT_SYSTEM and named_system(plan).name != DEFAULT_SYSTEM:
         raise UserError(f"this plan runs another system, so --system {DEFAULT_SYSTEM} cannot run it")
-    completed: Plan = plugin_for(plan).with_options(plan, given, listener.note)
-    return completed
+    return kind_for(plan).with_options(plan, given, listener.note)
 
 
 def check_black_box_options(plan: Plan, given: dict[str, Any], note: Callable[[str], None]) -> Plan:

@@ -9,10 +9,10 @@ from harness.campaigns.clock import CampaignClock
 from harness.errors import UserError
 from harness.failures.reproducing.backend_choice import named_backend
 from harness.failures.reproducing.runner import Runner
-from harness.plugins.contract import Trial
-from harness.plugins.registry import has_own_steps, plugin_for
 from harness.runs.opened_files import planned_cluster
 from harness.runs.system_plan import PlanOptions, plan_for
+from harness.runs.trial_result import Trial
+from harness.system_kind import kind_for
 from harness.systems.launching.trusted import trust_in
 from harness.systems.loading.from_plan import is_bundled, system_of, system_used
 from harness.systems.validation.likely_dependencies import missing_trust
@@ -34,8 +34,8 @@ def prepare(
 ) -> Preparation:
     """``plan`` is the first that would run. Raises UserError for a mistake in the system file or the specification."""
     backend = named_backend(plan, backend)
-    notes = _preflight(plan, backend, store, listener) if plugin_for(plan).checks_answers else ()
-    if not plugin_for(plan).trial:
+    notes = _preflight(plan, backend, store, listener) if kind_for(plan).checks_answers else ()
+    if kind_for(plan).trial() is None:
         return Preparation(notes=notes)
     return Preparation(_trial(plan, backend, store, listener, clock or CampaignClock(None)), notes)
 
@@ -46,7 +46,7 @@ def prepare_to_retest(stored: Plan, runner: Runner, store: Path, listener: Liste
     Raises UserError for a mistake, unless the plan fails: its bug may be what has stopped the trial. For the same
     reason, a specification is not tried.
     """
-    if not has_own_steps(stored):
+    if kind_for(stored).own_steps(stored) is None:
         return None
     asked = PlanOptions(system_used(stored), seed=0, nodes=stored.cluster.nodes, virtual=runner.deterministic)
     try:
@@ -60,8 +60,8 @@ def prepare_to_retest(stored: Plan, runner: Runner, store: Path, listener: Liste
 
 
 def _trial(plan: Plan, backend: str, store: Path, listener: Listener, clock: CampaignClock) -> Trial:
-    """See ``Plugin.trial``. A trial that outlasts the time limit yields nothing."""
-    trial = plugin_for(plan).trial
+    """See ``SystemKind.trial``. A trial that outlasts the time limit yields nothing."""
+    trial = kind_for(plan).trial()
     assert trial is not None
     listener.busy("trying the system, and measuring its pace")
     with suppress(OutOfTime), deadline(clock.work_left_s):

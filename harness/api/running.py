@@ -27,11 +27,11 @@ from harness.failures.reproducing.reruns import find_causes
 from harness.failures.reproducing.runner import HANG_S, Runner, runner_for
 from harness.findings.finding import Finding
 from harness.findings.known import Known, broad_entry_warnings, read_known
-from harness.plugins.registry import plugin_for
 from harness.runs.checking import index_store, render
 from harness.runs.execute import execute
 from harness.runs.result import RunResult
 from harness.runs.run import with_time_to_settle
+from harness.system_kind import kind_for
 from harness.systems.loading.find import parse_settings
 from harness.systems.loading.from_plan import named_system
 from harness.text.times import planned_span
@@ -378,9 +378,7 @@ def usable_cores() -> int:
 def warn_of_limits(plan: Plan, backend: str, listener: Listener) -> None:
     """Warn of misspelt hooks, of faults that cannot be injected here, and of a settle time that has to be raised."""
     entry = find_backend(plan, backend)
-    find_mistakes = plugin_for(plan).warnings
-    remarks = find_mistakes(plan) if find_mistakes else ()
-    for remark in remarks:
+    for remark in kind_for(plan).warnings(plan):
         listener.note(remark)
     planned = {fault.kind for fault in plan.faults}
     if plan.storm:

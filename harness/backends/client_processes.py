@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from harness.backends.contract import BackendError
 from harness.clients.context import Context
-from harness.plugins.registry import plugin_of
+from harness.system_kind import kind_declared_by
 from harness.systems.launching.node_command import PROXIES
 from harness.systems.launching.trusted import trust_in
 from harness.systems.loading.find import folder_of
@@ -77,8 +77,8 @@ class ClientProcesses:
 
     def context(self, inherited: Mapping[str, str]) -> Context:
         """Return what a new client process needs. ``inherited`` is the environment for client programs."""
-        starts_programs = plugin_of(self._system).starts_client_programs
-        if not has_hook(self._system, "client_command") and not (starts_programs and starts_programs(self._system)):
+        starts_programs = kind_declared_by(self._system).starts_client_programs(self._system)
+        if not has_hook(self._system, "client_command") and not starts_programs:
             return Context(state=self.state)
         environment = {name: value for name, value in inherited.items() if name.lower() not in PROXIES}
         return Context(str(folder_of(self._system)), environment | {"PATH": search_path()}, self.state)

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from pkgutil import resolve_name
+from typing import Any
 
 import msgspec
 
@@ -27,20 +27,20 @@ def _not_simulated() -> dict[str, str]:
 class BackendEntry(msgspec.Struct, frozen=True):
     name: str
     about: str
-    code: str | Callable[[], type[Backend]]
-    """The backend's class, as ``module:Class`` or as a function that imports it. Empty if ``own_loop`` is set."""
+    code: Callable[[], type[Backend]] | None
+    """Returns the backend's class, which a ``lazy import`` loads only then. None if ``own_loop`` is set."""
     deployments: tuple[str, ...]
     """The values of ``plan.cluster.deployment`` that it runs."""
     deterministic: bool = False
     """Whether the same plan always gives the same run. Runs are compared by the ``digest`` in env.json."""
     own_loop: Callable[[Plan, Path], Results] | None = None
     """Runs a plan in the backend's own event loop instead of in a ``Run``, records it in the directory, and checks it."""
-    wraps: str = ""
-    """``module:function`` that runs the whole backend in virtual time, as ``runs.nested.run_nested`` does."""
+    wraps: Callable[[Plan, str, Path, bool], tuple[tuple[str, ...], dict[str, Any]]] | None = None
+    """Runs the whole backend in virtual time, as ``runs.nested.run_nested`` does."""
     short_name: str | None = None
     """The name of the backend whose place it takes for its deployments. That name selects it too."""
-    first_difference: str = ""
-    """``module:function`` that takes two run directories and reports where the runs diverge."""
+    first_difference: Callable[[Path, Path], str] = lambda _one, _other: ""
+    """Takes two run directories and reports where the runs diverge; "" if it cannot tell."""
     why_not_here: Callable[[], str] = lambda: ""
     """Asks the machine probe why the backend cannot run here; "" if the probe knows no reason."""
     plays_steps: bool = False
@@ -49,8 +49,8 @@ class BackendEntry(msgspec.Struct, frozen=True):
     def load(self) -> type[Backend]:
         """Raises CannotRun on any system but Linux, where the backends' modules cannot even be imported."""
         require_linux()
-        backend: type[Backend] = resolve_name(self.code) if isinstance(self.code, str) else self.code()
-        return backend
+        assert self.code is not None, f"{self.name} has its own loop instead of a class"
+        return self.code()
 
     def unsupported_kinds(self) -> Mapping[str, str]:
         """Fault kind -> why this backend cannot inject it on this machine."""

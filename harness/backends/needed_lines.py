@@ -9,12 +9,12 @@ from collections.abc import Iterable, Sequence
 from itertools import accumulate
 
 from harness.checkers.blackbox.runtime_errors import starts_report
-from harness.plugins.registry import plugin_of
 from harness.record import assertions
 from harness.record.line_matches import allowing_padding
 from harness.record.log_format import ABRIDGED, LOAD_BEGINS, STAMP
 from harness.record.log_lines import searchable_lines
 from harness.record.pattern_search import first_match
+from harness.system_kind import kind_declared_by
 from harness.systems.loading.declared import declared_by
 from harness.systems.system import System
 
@@ -25,9 +25,8 @@ _STAMP = re.compile(STAMP.pattern.encode(), re.MULTILINE)
 
 def patterns_of(system: System) -> tuple[str, ...]:
     """The regular expressions of a system file that the checks look for in the logs."""
-    more_patterns = plugin_of(system).line_patterns
     bug_line = re.compile(system.bug_line or "").pattern
-    patterns = (*declared_by(system).patterns, bug_line, *(more_patterns(system) if more_patterns else ()))
+    patterns = (*declared_by(system).patterns, bug_line, *kind_declared_by(system).line_patterns(system))
     return tuple(filter(None, patterns))
 
 

@@ -3,58 +3,74 @@
 from collections.abc import Mapping
 from typing import Any
 
-from msgspec.structs import asdict
-
 from harness.backends.entry import BackendEntry
 from harness.backends.probe.abilities import why_no_boxes, why_no_virtual_time
 from harness.errors import UserError
-from harness.plugins.registry import PLUGINS
 from nemesis.faults.custom import NEEDS_REAL_TIME, has_custom_fault
 from nemesis.plan import Plan
 from nemesis.suggest import did_you_mean
+lazy from harness.backends.boxes.backend import BoxesBackend
+lazy from harness.backends.maelstrom.backend import MaelstromBackend, NestedMaelstromBackend
+lazy from harness.backends.virtual.backend import VirtualBackend
+lazy from harness.backends.virtual.kernel import call_log
+lazy from harness.paxos import simulated_run
+lazy from harness.paxos.backends.processes.backend import ProcessesBackend
+lazy from harness.runs import nested
 
-MAELSTROM = "harness.backends.maelstrom.backend:MaelstromBackend"
-
-
+PAXOS = ("collapsed", "classic")
+"""The deployments of the built-in Paxos."""
 BACKENDS = {
     entry.name: entry
     for entry in (
         BackendEntry(
             "boxes",
             "your program in namespaces, in real time",
-            "harness.backends.boxes.backend:BoxesBackend",
+            lambda: BoxesBackend,
             ("system",),
             why_not_here=why_no_boxes,
         ),
         BackendEntry(
             "virtual",
             "your program under a system call tracer, in virtual time",
-            "harness.backends.virtual.backend:VirtualBackend",
+            lambda: VirtualBackend,
             ("system",),
-            first_difference="harness.backends.virtual.kernel.call_log:first_difference",
+            first_difference=lambda one, other: call_log.first_difference(one, other),
             deterministic=True,
             why_not_here=why_no_virtual_time,
         ),
         BackendEntry(
             "maelstrom",
             "a program that speaks the Maelstrom protocol, in real time",
-            MAELSTROM,
+            lambda: MaelstromBackend,
             ("maelstrom",),
         ),
         BackendEntry(
             "virtual-maelstrom",
             "a program that speaks the Maelstrom protocol, in virtual time",
-            "harness.backends.maelstrom.backend:NestedMaelstromBackend",
+            lambda: NestedMaelstromBackend,
             ("maelstrom",),
             deterministic=True,
-            wraps="harness.runs.nested:run_nested",
+            wraps=lambda plan, name, directory, adaptive: nested.run_nested(plan, name, directory, adaptive),
             short_name="virtual",
             why_not_here=why_no_virtual_time,
         ),
-        *(
-            BackendEntry(name, deployments=plugin.deployments, **asdict(backend))
-            for plugin in PLUGINS
-            for name, backend in plugin.backends.items()
+        BackendEntry("processes", "the built-in Paxos as processes, in real time", lambda: ProcessesBackend, PAXOS),
+        BackendEntry(
+            "simulator",
+            "the built-in Paxos in one process, in virtual time",
+            None,
+            PAXOS,
+            deterministic=True,
+            own_loop=lambda plan, directory: simulated_run.write_simulated_run(plan, directory),
+            plays_steps=True,
+        ),
+        BackendEntry(
+            "lockstep",
+            "the built-in Paxos as processes driven by the simulator",
+            None,
+            PAXOS,
+            deterministic=True,
+            own_loop=lambda plan, directory: simulated_run.write_lockstep_run(plan, directory),
         ),
     )
 }

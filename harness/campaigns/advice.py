@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from harness.errors import UserError
-from harness.plugins.registry import plugin_for
+from harness.system_kind import kind_declared_by
 from harness.systems.loading.from_plan import is_bundled, named_system, system_of
 from harness.systems.loading.hooks import cluster_sizes, other_sizes, roles_of, trusted_names
 from harness.systems.settings import Between
-from harness.systems.system import defines_digest, defines_leader, offers, replaces_nodes
+from harness.systems.system import System, defines_digest, defines_leader, offers, replaces_nodes
 from nemesis.plan import Plan
 from nemesis.strategies.storm.effects import STATE_WORDS, never_seen
 from nemesis.strategies.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
@@ -46,8 +46,10 @@ def gaps_of(plan: Plan) -> Gaps:
         system = system_of(plan)
     except UserError:  # the runs report it
         return Gaps()
-    if own_gaps := plugin_for(plan).gaps:
-        return Gaps(**own_gaps(system))
+    return kind_declared_by(system).gaps(plan, system)
+
+
+def gaps_of_server(plan: Plan, system: System) -> Gaps:
     if trusted_names(system) and not defines_leader(system):  # an application has no replicas or snapshots of its own
         return Gaps()
     is_replicated = plan.cluster.nodes > 1 or bool(other_sizes(system))

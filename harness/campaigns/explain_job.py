@@ -14,9 +14,9 @@ from harness.failures.reproducing.pinning.guard import pinned_attempt
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import Attempt, Runner
 from harness.ipc import processor_time
-from harness.plugins.registry import plugin_for
 from harness.record.explanation import Explanation
 from harness.stored.plans import load_plan
+from harness.system_kind import kind_for
 from harness.temporary import PREFIX, TemporaryDirectory
 from harness.workers.deadline import OutOfTime, deadline_in
 from harness.workers.own_process import call_in_own_process
@@ -74,7 +74,7 @@ def _explain_pinned_build(run: Path, symptom: Symptom, runner: Runner, scratch: 
     explanations: list[Explanation] = []
 
     def attempt() -> Attempt:
-        explanations.append(plugin_for(plan).explain(plan, run, symptom, scratch, lambda _progress: None))
+        explanations.append(kind_for(plan).explain(plan, run, symptom, scratch, lambda _progress: None))
         return Attempt("", "")
 
     if isinstance(runner, RecordedRunner) and runner.pins is not None:

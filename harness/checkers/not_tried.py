@@ -10,8 +10,8 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from harness.checkers.blackbox.data_elsewhere import DISK_FAULTS
-from harness.plugins.registry import plugin_for
 from harness.record.excuses import DATA_ELSEWHERE, Excuse
+from harness.system_kind import kind_for
 from nemesis.faults import KINDS, Fault, fault_params, io_error, sync_error
 from nemesis.faults.custom import CUSTOM
 from nemesis.faults.kind import Kind
@@ -31,7 +31,7 @@ SAME_AS_KILL = "kept"
 def not_tried(plan: Plan, effective: Iterable[Fault], unavailable: Collection[str] = ()) -> tuple[str, ...]:
     """``effective``: the faults that took effect. ``unavailable``: the kinds that are reported as not tested."""
     tried = {name for fault in effective for name in _names(fault)} | fault_names(plan.steps)
-    inapplicable = {*plugin_for(plan).inapplicable_faults, *unavailable, VERIFY, CUSTOM}
+    inapplicable = {*kind_for(plan).inapplicable_faults, *unavailable, VERIFY, CUSTOM}
     if plan.cluster.nodes == 1:
         inapplicable.add("link")
     kinds = (kind for kind in KINDS.values() if inapplicable.isdisjoint((kind.name, kind.device)))

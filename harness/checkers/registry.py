@@ -29,10 +29,10 @@ from harness.checkers.blackbox import (
 )
 from harness.checkers.case import Case
 from harness.checkers.recorded import availability
-from harness.plugins.registry import plugin_for
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import RecordedRun
 from harness.record.unmasked_checks import with_unmasked_checks
+from harness.system_kind import kind_for
 from harness.trust import UntrustedCode
 from nemesis.plan import Plan
 
@@ -75,7 +75,7 @@ def judge(run: RecordedRun, plan: Plan) -> tuple[CheckResult, ...]:
 
 
 def check_case(case: Case) -> tuple[CheckResult, ...]:
-    results = tuple(plugin_for(case.plan).check(case))
+    results = tuple(kind_for(case.plan).check(case))
     results += tuple(user_checkers.check_planned(case, taken=[result.name for result in results]))
     return with_unmasked_checks(case.run.directory, results)
 

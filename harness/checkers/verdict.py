@@ -22,7 +22,6 @@ from harness.checkers.not_tried import not_tried
 from harness.checkers.recorded import availability, evidence
 from harness.checkers.recorded.fault_results import fault_results
 from harness.checkers.registry import check_case, guarded
-from harness.plugins.registry import plugin_for
 from harness.record.availability import Availability
 from harness.record.excuses import in_one_run, voiding
 from harness.record.quantiles import quantiles
@@ -39,6 +38,7 @@ from harness.record.results import (
     worst,
 )
 from harness.record.rows import RecordedRun
+from harness.system_kind import kind_for
 from harness.systems.loading.from_plan import system_title
 from nemesis.faults import Fault
 from nemesis.faults.verify import VERIFY
@@ -129,8 +129,7 @@ def _not_tried(
     case: Case, faults: Sequence[FaultResult], missing: Mapping[str, str], checks: Sequence[CheckResult]
 ) -> tuple[str, ...]:
     untried = not_tried(case.plan, _effective_faults(case, faults), [*missing, *dependencies.pointless_faults(case)])
-    own_list = plugin_for(case.plan).not_tried
-    return own_list(case, untried, checks) if own_list else untried
+    return kind_for(case.plan).not_tried(case, untried, checks)
 
 
 def _effective_faults(case: Case, faults: Sequence[FaultResult]) -> list[Fault]:
@@ -247,7 +246,7 @@ def counts(case: Case) -> dict[str, Any]:
         "by_f": dict(Counter(call.f for call in calls)),
         "errors": dict(Counter(call.error for call in calls if call.error).most_common(10)),
         "clients": len({call.process for call in calls}),
-        **_plugin_counts(case),
+        **kind_for(case.plan).counts(case),
         "torn_files": len(case.run.torn),
     }
 
@@ -275,8 +274,3 @@ def metrics(
         "recovery_ns": quantiles(known),
         "never_recovered": len(recovered) - len(known),
     }
-
-
-def _plugin_counts(case: Case) -> dict[str, Any]:
-    counts = plugin_for(case.plan).counts
-    return dict(counts(case)) if counts else {}

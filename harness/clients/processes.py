@@ -32,10 +32,10 @@ from harness.clients.stand_ins import StandIns
 from harness.clients.streams import start_streams
 from harness.clients.survey import start_survey
 from harness.clients.verifier import Verifier
-from harness.plugins.registry import PLUGINS, plugin_for
 from harness.record import aimed_reads, rewrites
 from harness.record.rows import Operation, RowWriter, read_rows
 from harness.record.unstarted import NOTE as UNSTARTED
+from harness.system_kind import kind_for, own_load_named
 from harness.systems.async_methods import awaited
 from harness.systems.loading.hooks import CLIENT_IS_WRONG, client_nodes, has_hook
 from harness.systems.loading.setup_state import StateWatcher
@@ -53,10 +53,9 @@ _encode = msgspec.msgpack.Encoder().encode
 
 def run_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str, directory: str) -> None:
     """The main function of the load process. It runs until the command ``finish``, or until the harness is gone."""
-    for plugin in PLUGINS:
-        if plugin.load and workload == plugin.name:
-            plugin.load(line, plan_text, cluster, directory)
-            return
+    if own_load := own_load_named(workload):
+        own_load(line, plan_text, cluster, directory)
+        return
     load = _Load(plan_text, cluster, workload, directory)
     command_number = 0
     reported: dict[str, Any] = {}
@@ -81,7 +80,7 @@ class _Load:
         self._writer = RowWriter(Path(directory) / "history" / "clients.rows")
         self._unwritten: list[Operation] = []
         generator = find_workload(workload)(stream(f"{plan.seed}/workload"), "v", plan.workload.clients)
-        if plugin_for(plan).checks_printed_lines:
+        if kind_for(plan).checks_printed_lines:
             generator.use_numbers()
         self._clients = BlackBoxClients(plan, system, cluster, generator, self._unwritten.append)
         self._actions = Actions(system, cluster)

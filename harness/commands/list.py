@@ -90,13 +90,13 @@ def command(what: str, system: str | None, store: Path, as_json: bool) -> int:
 
 def _print_strategies(rows: list[dict[str, Any]]) -> None:
     """Group them by use."""
-    from nemesis.strategies import FOR_ANY_SYSTEM
+    from nemesis.strategies.catalogue import FOR_ANY_SYSTEM
 
     generic = []
     standalone = []
     weighted = []
     for row in sorted(rows, key=lambda row: row["strategy"] not in DEFAULT_STRATEGIES):
-        if row["strategy"] in FOR_ANY_SYSTEM:
+        if any(strategy.name == row["strategy"] for strategy in FOR_ANY_SYSTEM):
             generic.append({"strategy": row["strategy"], "about": row["about"]})
         elif row["weight"]:
             weighted.append(row)
@@ -145,14 +145,14 @@ def _plan_of(system: str) -> Plan:
 
 
 def _strategies(system: str | None) -> list[dict[str, Any]]:
-    from harness.plugins.registry import plugin_for
-    from nemesis.strategies import FOR_ANY_SYSTEM, STRATEGIES
+    from harness.system_kind import kind_for
+    from nemesis.strategies import STRATEGIES
 
     names = list(STRATEGIES)
     if system is not None:
         plan = _plan_of(system)
-        generic = [name for name in FOR_ANY_SYSTEM if name != "lost_disks" or plan.cluster.nodes > 1]
-        names = list(plugin_for(plan).strategies) or generic
+        names = [strategy.name for strategy in kind_for(plan).strategies()]
+        names = [name for name in names if name != "lost_disks" or plan.cluster.nodes > 1]
     return [{"strategy": name, "weight": STRATEGIES[name].weight, "about": STRATEGIES[name].about} for name in names]
 
 

@@ -1,4 +1,4 @@
-"""The plug-in for a system that prints its log. Generic code reaches it only through ``plugins/consensus.toml``.
+"""The harness code for a system that prints its log. Generic code reaches it only through ``kind.py``.
 
 1. The members of ``harness/systems/printed_log.py`` say what the agents print. ``system.py`` reads them, and has the
    class ``Consensus``, which differs from ``System`` in its defaults.

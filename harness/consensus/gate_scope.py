@@ -112,4 +112,4 @@ ASPECTS: Sequence[Aspect] = (
     *system_members.SHARED,
     *system_members.WITH_CLIENTS,
 )
-ASPECTS_WITH_CLIENTS = (*ASPECTS, system_members.OPERATIONS)
+ASPECTS_WITH_CLIENTS: Sequence[Aspect] = (*ASPECTS, system_members.OPERATIONS)

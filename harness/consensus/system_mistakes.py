@@ -16,7 +16,7 @@ from harness.consensus.system import (
     load_hook,
 )
 from harness.introspection import signature
-from harness.plugins.registry import CLIENT_HOOKS, plugin_of
+from harness.system_kind import CLIENT_HOOKS, kind_declared_by
 from harness.systems.loading.declared import ALL_NODES
 from harness.systems.loading.hooks import (
     client_roles,
@@ -73,7 +73,7 @@ def _without_effect(system: System) -> Iterator[str]:
     own = own_members(type(system))
     if system.trusted:
         yield "trusted is for an application, which has no log of its own; use `agreement` instead of `learned`"
-    if not plugin_of(system).checks_answers:
+    if not kind_declared_by(system).checks_answers:
         for name in (name for name in NEED_CLIENTS if name in own):
             yield f"{name} has no effect without a client; remove it, or define connect(self, node, cluster)"
         return
@@ -151,7 +151,7 @@ def _names(system: System) -> Iterator[str]:
     choices = {
         "learner_roles": roles,
         "restarts": roles,
-        "waived": [CATCH_UP, PROGRESS, GAPS, *([ACKNOWLEDGED] if plugin_of(system).checks_answers else [])],
+        "waived": [CATCH_UP, PROGRESS, GAPS, *([ACKNOWLEDGED] if kind_declared_by(system).checks_answers else [])],
         "excluded_faults": list(KINDS),
     }
     for attribute, known in choices.items():

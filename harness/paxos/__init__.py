@@ -1,1 +1,1 @@
-"""Harness code for the built-in Paxos alone. Generic code reaches it only through ``harness/plugins/paxos.toml``."""
+"""Harness code for the built-in Paxos alone. Generic code reaches it through ``kind.py``."""

@@ -29,7 +29,7 @@ Given = dict[str, Any]
 
 
 def tasks(named: object, given: Given, backend: str | None, simulated: bool) -> TaskMaker:
-    """The plug-in's entry point: return a function that makes the task (one run) for a seed."""
+    """Return a function that makes the task (one run) for a seed."""
     refuse(given, ("settings",), "this option needs --system")
     return simulated_tasks(given) if simulated else real_time_tasks(given)
 

@@ -9,7 +9,6 @@ from harness.checkers.case import Case
 from harness.checkers.latencies import due_latencies_ns
 from harness.checkers.recorded import evidence
 from harness.checkers.recorded.fault_results import facts_of
-from harness.plugins.registry import plugin_for
 from harness.profiling.plans import WARM_UP_NS
 from harness.profiling.service import Due
 from harness.record.periods import split, total_ns
@@ -20,6 +19,7 @@ from harness.record.rows import RecordedRun
 from harness.record.service_level import attempts_in
 from harness.record.unstarted import unstarted_times_ns
 from harness.runs.execute import execute
+from harness.system_kind import kind_for
 from nemesis.plan import Plan
 
 
@@ -116,6 +116,6 @@ def _due_operations(case: Case, zero_ns: int, healed_ns: int) -> tuple[Due, ...]
 
 def _elections_ns(case: Case) -> list[int]:
     """From the best source: the protocol's trace, the nodes' logs, or the polls of ``leader()``, which may miss some."""
-    if plugin_for(case.plan).traces_protocol:
+    if kind_for(case.plan).traces_protocol:
         return [event.time_ns for trace in case.trace.values() for event in trace.of_kinds("leader")]
     return [row.time_ns for row in logged_leaders(case) or case.notes("leader") if row.targets]

@@ -3,9 +3,9 @@
 from msgspec.structs import replace
 
 from harness.backends.registry import find_backend
-from harness.plugins.registry import plugin_for
 from harness.profiling.catalogue import ALL, ALL_AND_KILL, ANY_NODE, FAULTS, FOLLOWER, LEADER
 from harness.record.profile import HEALTHY, Cell
+from harness.system_kind import kind_for
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import SECOND, Plan, validate
 
@@ -34,9 +34,8 @@ def why_unavailable(steady: Plan, backend: str, cell: Cell) -> str:
         return "the cluster has only one node"
     if FAULTS[cell.fault].params.get("shape") in ("bridge", "ring") and steady.cluster.nodes < 3:
         return "the cluster has only two nodes"
-    tolerates = plugin_for(steady).tolerates
     for needed in (kind, "kill") if cell.on == ALL_AND_KILL else (kind,):
-        if tolerates is not None and not tolerates(steady, needed):
+        if not kind_for(steady).tolerates(steady, needed):
             return f"the system file rules out {needed} in excluded_faults"
     return find_backend(steady, backend).unsupported_kinds().get(kind, "")
 

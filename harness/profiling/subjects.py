@@ -10,8 +10,8 @@ from harness.api.planning import steady_plan
 from harness.backends.registry import backends_for
 from harness.errors import UserError
 from harness.failures.reproducing.backend_choice import deterministic_backend, named_backend
-from harness.plugins.registry import plugin_for
 from harness.profiling.profiler import Subject, system_text
+from harness.system_kind import kind_for
 from harness.systems.loading.find import parse_settings
 from harness.systems.loading.from_plan import system_of
 from nemesis.plan import Plan
@@ -57,4 +57,4 @@ def _options_of_each(systems: Sequence[str], given: dict[str, Any]) -> list[dict
 
 
 def _setting_names(plan: Plan) -> set[str]:
-    return set(system_of(plan).settings) if plugin_for(plan).has_system_file else set()
+    return set(system_of(plan).settings) if kind_for(plan).has_system_file else set()

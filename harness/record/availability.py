@@ -9,7 +9,7 @@ stops. Outages that begin after the final heal do not count, and one that began 
 The wait for the first success is the cluster's start, and no stop, unless a fault begins during it.
 
 *Weak reads*, which a node may answer without a quorum, neither begin nor end an outage. Nor is a stop an outage if a
-node kept serving (``serving_nodes.py``). A plug-in with better evidence than the history finds its outages itself.
+node kept serving (``serving_nodes.py``). A kind of system with better evidence than the history finds its outages itself.
 """
 
 from bisect import bisect_left, bisect_right
@@ -19,10 +19,10 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from harness.plugins.registry import plugin_for
 from harness.record.periods import Period, total_ns
 from harness.record.rows import NO_NODE, FaultEvent
 from harness.record.serving_nodes import ServingNodes, Visit
+from harness.system_kind import kind_for
 from nemesis.plan import Plan
 
 MIN_THRESHOLD_NS = 100_000_000
@@ -39,7 +39,7 @@ SERIES_GAP_NS = 1_000_000_000
 """Stops that are further apart belong to different series."""
 MAX_WINDOWS = 120
 READ_ONLY_TXN = "read-only txn"
-READS = frozenset({"read", "local-read", "poll", "vread", "watch", READ_ONLY_TXN})
+READS: frozenset[str] = frozenset({"read", "local-read", "poll", "vread", "watch", READ_ONLY_TXN})
 """The kinds of operation that change nothing."""
 
 
@@ -72,8 +72,8 @@ def reads_in(faults: Iterable[FaultEvent]) -> frozenset[str]:
 
 
 def weak_reads_in(plan: Plan | None, faults: Iterable[FaultEvent]) -> frozenset[str]:
-    """The kinds of operation that need no quorum, as the plug-in and the workload declare them."""
-    kinds = set(plugin_for(plan).weak_reads if plan else ())
+    """The kinds of operation that need no quorum, as the kind of system and the workload declare them."""
+    kinds = set(kind_for(plan).weak_reads if plan else ())
     for row in faults:
         if row.kind != "workload" or row.is_planned:
             continue

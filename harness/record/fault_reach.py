@@ -8,9 +8,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import permutations, product
 from typing import Any, Literal, NamedTuple
 
-from harness.plugins.registry import plugin_for
 from harness.record.periods import Period
 from harness.record.rows import AgentEvent, FaultEvent, joint_evidence, with_final_restart
+from harness.system_kind import kind_for
 from nemesis.faults import ALL_CLIENTS, KINDS, KindsWhere, Parameter, Trait, fault_params, has_trait, kinds_with
 from nemesis.faults.evidence import NOT_LANDED
 from nemesis.faults.messages import WHICH_LINKS, WITHIN
@@ -86,7 +86,7 @@ def obstacles(
     for fault in faults:
         for link in _cut_links(fault, plan, names):
             yield (fault.begin_ns, fault.end_ns), Obstacle("cut", *link)
-        if HIT in fault.evidence and plugin_for(plan).children_are_agents:
+        if HIT in fault.evidence and kind_for(plan).children_are_agents:
             continue
         for node in fault.targets:
             yield from _on_node(fault, node, takedowns.get(node, []), exits.get(node, []), end_ns)

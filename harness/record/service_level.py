@@ -134,7 +134,7 @@ def service_level(
     starts_ns: Sequence[int] = (),
     measured: Availability | None = None,
 ) -> ServiceLevel:
-    """``starts_ns``: when the faults began. ``measured``: the outages of a load of writes, if its plug-in finds them."""
+    """``starts_ns``: when the faults began. ``measured``: the outages of a load of writes, if its kind finds them."""
     outcomes = Counter(attempt.ok for attempt in attempts if healed_ns is None or attempt.due_ns <= healed_ns)
     first_fault_ns = min(starts_ns, default=None)
     overall = measured or quorum_availability(attempts, duration_ns, healed_ns, first_fault_ns=first_fault_ns)

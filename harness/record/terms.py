@@ -1,4 +1,4 @@
-"""Who led when, as a plug-in has inferred it from a run's record."""
+"""Who led when, as inferred from a run's record."""
 
 from typing import NamedTuple
 

@@ -21,7 +21,6 @@ from msgspec.structs import replace
 from harness.campaigns.tasks import LITTLE_MEMORY
 from harness.errors import HarnessFault, UserError
 from harness.failures.reproducing.backend_choice import deterministic_backend
-from harness.plugins.registry import plugin_for
 from harness.record.figures import Figures, pooled
 from harness.record.store import new_run_directory, write_plan
 from harness.redaction.arguments import masked_words
@@ -35,6 +34,7 @@ from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan, without_defaults
 from harness.runs.system_plan import PlanOptions, system_used
 from harness.stored.baselines import doubt_about_load
+from harness.system_kind import kind_for
 from harness.workers.pool import WORKER_BYTES, Pool, WorkerDied, local_executor
 from nemesis.plan import PLAN_VERSION, Plan, Plant
 from nemesis.strategies import generate
@@ -228,7 +228,7 @@ def measure_all(
             for index, plan in enumerate(plans):
                 finish(index, run_plan(plan, tuple(salts)))
         else:
-            limit = WORKER_BYTES if all(plugin_for(plan).has_simulator for plan in plans) else None
+            limit = WORKER_BYTES if all(kind_for(plan).has_simulator for plan in plans) else None
             with Pool[int](partial(local_executor, jobs, limit)) as pool:
                 run = partial(run_plan, salts=tuple(salts))
                 for index, result in pool.run(((index, run, plan) for index, plan in enumerate(plans)), jobs):

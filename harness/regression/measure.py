@@ -16,7 +16,6 @@ from msgspec.structs import replace
 from harness.checkers.case import Case
 from harness.errors import HarnessFault
 from harness.failures.reproducing.backend_choice import deterministic_backend
-from harness.plugins.registry import plugin_for
 from harness.record.availability import Availability, weak_reads_in
 from harness.record.figures import DEFINITION, Figures
 from harness.record.periods import Period
@@ -27,6 +26,7 @@ from harness.record.rows import FaultEvent, Operation, RecordedRun
 from harness.record.service_level import attempts_in, service_level, side_loads_in
 from harness.record.unstarted import count_unstarted
 from harness.runs.execute import execute
+from harness.system_kind import kind_for
 from nemesis.plan import Plan
 
 HANG_S = 60.0
@@ -42,12 +42,11 @@ class Measured(msgspec.Struct, frozen=True):
 
 def measure(plan: Plan) -> Measured:
     """Run and check ``plan``. Raises HarnessFault if the run ends in ERROR."""
-    measured: Measured = plugin_for(plan).measure(plan)
-    return measured
+    return kind_for(plan).measure(plan)
 
 
 def measure_recorded(plan: Plan) -> Measured:
-    """How a plug-in without a simulator implements ``measure``: record a whole run, and read the figures from it."""
+    """How a kind of system without a simulator implements ``measure``: record a whole run, and read the figures from it."""
     with tempfile.TemporaryDirectory(prefix="torture-gate-") as store:
         done = execute(plan, Path(store), backend=deterministic_backend(plan), report=False)
         record = RecordedRun(done.directory)
@@ -60,7 +59,7 @@ def measure_recorded(plan: Plan) -> Measured:
         healed_ns = results.healed_ns or plan.duration_ns
         unstarted = count_unstarted(record.faults(), zero_ns + healed_ns)
         faults = [replace(row, time_ns=row.time_ns - zero_ns) for row in record.faults()]
-        measured = Case(record, plan).plugin_outages
+        measured = Case(record, plan).own_outages
     if results.interrupted:
         raise KeyboardInterrupt
     if results.verdict is Verdict.ERROR:
@@ -85,7 +84,7 @@ def figures_of(
     end_ns = history[-1].time_ns if history else healed_ns
     side_loads = side_loads_in(faults)
     main_load = [row for row in history if row.key not in side_loads] if side_loads else history
-    with_nodes = plugin_for(plan).asks_one_node
+    with_nodes = kind_for(plan).asks_one_node
     attempts = attempts_in(main_load, 0, end_ns, weak_reads=weak_reads_in(plan, faults), with_nodes=with_nodes)
     starts_ns = fault_starts_ns(faults, 0)
     level = service_level(attempts, end_ns, healed_ns, unstarted, starts_ns=starts_ns, measured=measured)

@@ -12,8 +12,8 @@ from typing import Any
 
 import msgspec
 
-from harness.plugins.registry import plugin_for
 from harness.runs.system_plan import run_name
+from harness.system_kind import kind_for
 from nemesis.draws import between, stream
 from nemesis.plan import MILLISECOND, SECOND, Plan
 
@@ -40,11 +40,10 @@ def system_plan(seed: int, base: Plan, duration_ns: int, excluded: Collection[st
 
     ``excluded`` has further kinds to leave out.
     """
-    if own_plan := plugin_for(base).recovery_plan:
-        return dict(own_plan(base, seed, duration_ns))
-    tolerates = plugin_for(base).tolerates
+    if own_fields := kind_for(base).recovery_fields(base, seed, duration_ns):
+        return own_fields
     possible = [kind for kind in KINDS if base.cluster.nodes > 1 or kind != "partition"]
-    kinds = [kind for kind in possible if kind not in excluded and (tolerates is None or tolerates(base, kind))]
+    kinds = [kind for kind in possible if kind not in excluded and kind_for(base).tolerates(base, kind)]
     duration_ms = duration_ns // MILLISECOND
     return {
         "seed": seed,

@@ -14,7 +14,6 @@ from harness.checkers.case import Case
 from harness.clients.finale import FINALE_IS_OVER
 from harness.consistency_levels import WEAK, level_of
 from harness.errors import UserError
-from harness.plugins.registry import plugin_of
 from harness.record.availability import READS
 from harness.record.rows import RecordedRun
 from harness.runs.audit import Audit
@@ -25,6 +24,7 @@ from harness.runs.read_back import FINAL_READS_FACTOR, ReadBack, successful_oper
 from harness.runs.run import Run
 from harness.runs.start_order import ServiceHost, StartOrder
 from harness.runs.supervisor import Supervisor
+from harness.system_kind import kind_declared_by
 from harness.systems.launching.placement import service_of
 from harness.systems.launching.trusted import trusted_programs
 from harness.systems.loading import declared
@@ -193,7 +193,9 @@ class BlackBoxProcedure:
         requested = with_options(requested, keys, mix)
         declarations = declared.declared_by(system)
         invariants = (declarations.agreement, declarations.never_decreases, declarations.never_decreases_until_restart)
-        checks_itself = any((*invariants, declarations.digest, system.checkers, plugin_of(system).checks_printed_lines))
+        checks_itself = any(
+            (*invariants, declarations.digest, system.checkers, kind_declared_by(system).checks_printed_lines)
+        )
         chosen = choose_workload(requested, offered, system.name or type(system).__name__, checks_itself)
         return with_extras(chosen, load.extras, system, offered)
 

@@ -19,19 +19,19 @@ from harness.backends.virtual.fingerprint import file_hashes
 from harness.backends.virtual.messages import BOOT_NS, Descriptor, Setup
 from harness.backends.virtual.nodes import inherited_environment
 from harness.backends.virtual.tracer_handle import Tracer
-from harness.plugins.registry import plugin_for
 from harness.record import assertions
 from harness.record.rows import RowWriter
 from harness.record.store import write_plan
 from harness.runs.run import Run
 from harness.stored.plans import load_plan
+from harness.system_kind import kind_for
 from harness.systems.loading.from_plan import system_used
 from harness.systems.programs import search_path
 from harness.temporary import TemporaryDirectory, keep_temporary_directories_in
 from nemesis.plan import SECOND, Plan, decode_plan, encode_plan
 from paxos_impl.ipc.seq_queue import SeqQueue
 
-PRELOADED = (__name__, "harness.runs.black_box", "harness.backends.maelstrom.host")
+PRELOADED = (__name__, "harness.runs.black_box", "harness.backends.maelstrom.host", "harness.maelstrom.kind")
 """Modules that are imported before tracing begins."""
 SHORT_PARENT = Path("/tmp")
 """The run's sockets need short paths, whose length must be the same in every replay."""
@@ -107,7 +107,7 @@ def _run_traced(
     keep_temporary_directories_in(temporary)
     plan, directory = decode_plan(plan_text), Path(path)
     faults = RowWriter(directory / "faults" / "nemesis.rows")
-    procedure = plugin_for(plan).procedure.load()
+    procedure = kind_for(plan).procedure()
     run = Run(
         plan, BACKENDS[backend], procedure, directory, directory / "data", faults, progress=None, adaptive=adaptive
     )

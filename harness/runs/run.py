@@ -16,7 +16,6 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from contextvars import ContextVar
 from pathlib import Path
-from pkgutil import resolve_name
 from typing import Protocol, runtime_checkable
 
 import msgspec
@@ -29,7 +28,6 @@ from harness.backends.memory import memory_directory
 from harness.backends.probe.abilities import require_linux
 from harness.backends.registry import find_backend
 from harness.errors import Disturbed, HarnessFault, UserError, writing_to
-from harness.plugins.registry import plugin_for
 from harness.record.outage_causes import HOST_STALLS
 from harness.record.results import Results
 from harness.record.rows import FaultEvent, RowWriter
@@ -48,6 +46,7 @@ from harness.runs.stored_code import remember_code
 from harness.runs.supervisor import Supervisor
 from harness.runs.variables import with_variables
 from harness.runs.watchdog import Aborted, Watchdog
+from harness.system_kind import kind_for
 from harness.systems.loading.secret_values import collecting_given_secrets, secrets_of
 from nemesis.backend_interface import UNPLANNED, Evidence
 from nemesis.faults.clients import ClientHost
@@ -139,6 +138,13 @@ class Procedure(BaseProcedure, Protocol):
         """Read the final state, after a power cut of all nodes if the plan has one."""
 
 
+class ProcedureClass(Protocol):
+    def __call__(self, run: Run, /) -> Procedure | SettlingProcedure: ...
+
+    def validate(self, plan: Plan, /) -> None:
+        """Raises UserError if the plan does not fit its system."""
+
+
 @collecting_given_secrets()
 def record_run(
     plan: Plan,
@@ -159,7 +165,7 @@ def record_run(
     """
     validate(plan)
     entry = find_backend(plan, backend)
-    procedure = plugin_for(plan).procedure.load()
+    procedure = kind_for(plan).procedure()
     procedure.validate(plan)
     check_supported(plan, entry.unsupported_kinds())
     if not entry.own_loop:
@@ -176,7 +182,7 @@ def record_run(
         write_plan(directory, plan)
         write_environment(directory, facts)
     if entry.wraps:  # the whole `Run` happens inside virtual time: see nested.py
-        errors, backend_facts = resolve_name(entry.wraps)(plan, entry.name, directory, adaptive)
+        errors, backend_facts = entry.wraps(plan, entry.name, directory, adaptive)
         backend_facts = with_opened_files(backend_facts, plan, directory, is_complete=True)
         write_environment(directory, with_variables(facts | backend_facts, plan))
         scrub(plan, directory, mask)
@@ -186,7 +192,7 @@ def record_run(
     with writing_to(directory):
         faults = RowWriter(directory / "faults" / "nemesis.rows")
     is_complete = False
-    with keeping_unmasked_logs(directory) if plugin_for(plan).has_system_file else nullcontext():
+    with keeping_unmasked_logs(directory) if kind_for(plan).has_system_file else nullcontext():
         try:
             with _disks_directory(plan, directory) as data:
                 if prepare is not None:
@@ -208,7 +214,7 @@ def record_run(
 
 def scrub(plan: Plan, directory: Path, mask: Mask, *, may_check: bool = True) -> None:
     """Add the secrets that only the run has shown to the mask, and remove all of them from its record."""
-    if plugin_for(plan).has_system_file:
+    if kind_for(plan).has_system_file:
         mask.add(secrets_of_run(plan, directory))
     try:
         scrub_keeping_verdict(plan, directory, mask, may_check=may_check)

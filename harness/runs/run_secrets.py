@@ -5,7 +5,6 @@ from pathlib import Path
 
 from harness.checkers.case import Case
 from harness.errors import UserError
-from harness.plugins.registry import plugin_for
 from harness.record.results import CheckResult
 from harness.record.rows import RecordedRun
 from harness.record.scrubbing import may_change_checks, scrub_run, secrets_in_record
@@ -15,6 +14,7 @@ from harness.record.unmasked_logs import forget_unmasked_logs
 from harness.redaction.masking import Mask, shell_secrets
 from harness.runs.opened_files import OPENED, opened_in
 from harness.stored.plans import load_plan
+from harness.system_kind import kind_for
 from harness.systems.loading.secret_values import secrets_of
 from nemesis.plan import Plan
 
@@ -33,7 +33,7 @@ def scrub_keeping_verdict(plan: Plan, directory: Path, mask: Mask, *, may_check:
     """Mask the record, and store the results that this changes. Without ``may_check``, such a run cannot pass."""
     unmasked = None
     try:
-        if plugin_for(plan).has_system_file and may_change_checks(directory, mask):
+        if kind_for(plan).has_system_file and may_change_checks(directory, mask):
             note_unchecked(directory)
             unmasked = _checks(directory) if may_check else None
     finally:
@@ -46,7 +46,7 @@ def scrub_keeping_verdict(plan: Plan, directory: Path, mask: Mask, *, may_check:
 def _checks(directory: Path) -> list[CheckResult]:
     """The stored plan has the faults that the run has added."""
     plan = load_plan(directory / "plan.json")
-    return list(plugin_for(plan).check(Case(RecordedRun(directory), plan)))
+    return list(kind_for(plan).check(Case(RecordedRun(directory), plan)))
 
 
 def scrub_opened_files(directory: Path, mask: Mask) -> None:

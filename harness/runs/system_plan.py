@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from harness.errors import UserError
 from harness.own_files import is_own_file
-from harness.plugins.registry import plugin_for, plugin_of
+from harness.system_kind import kind_declared_by, kind_for
 from harness.systems.launching.container import image_digests
 from harness.systems.loading import from_plan
 from harness.systems.loading.declared import must_have_quorums
@@ -86,7 +86,7 @@ class PlanOptions(msgspec.Struct, frozen=True):
     virtual: bool = False
     settle_ns: int | None = None
     pace: Pace | None = None
-    """The program's latency and timeouts, as measured by the plug-in's trial."""
+    """The program's latency and timeouts, as measured by its trial."""
     progress: Progress | None = None
     """What the campaign of a user's Paxos has played so far. The campaign updates it."""
 
@@ -129,8 +129,7 @@ def base_plan(asked: PlanOptions) -> Plan:
             cached_failed_pages=storage_promises.DROPS_FAILED_PAGES not in system.storage_promises,
         ),
     )
-    with_defaults = plugin_of(system).with_defaults
-    return with_defaults(plan, system, asked.clients, asked.rate) if with_defaults else plan
+    return kind_declared_by(system).with_defaults(plan, system, asked.clients, asked.rate)
 
 
 def _workload_spec(asked: PlanOptions, used: SystemUsed, system: System) -> str:
@@ -228,8 +227,7 @@ def plan_for(asked: PlanOptions) -> Plan:
     seed = asked.seed if asked.seed is not None else int(time.time()) % 1_000_000
     base = _with_settings(replace(base, seed=seed))
     base = replace(base, workload=replace(base.workload, examples=_examples(base, seed)))
-    own_faults = plugin_for(base).with_faults
-    plan: Plan = (own_faults and own_faults(base, asked)) or _with_strategy(base, asked)
+    plan = kind_for(base).with_faults(base, asked) or _with_strategy(base, asked)
     validate(plan)
     return plan
 

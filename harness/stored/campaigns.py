@@ -5,7 +5,7 @@ from typing import Any
 
 import msgspec
 
-from harness.plugins.registry import DEFAULT
+lazy from harness.paxos.oracles.situations import SITUATIONS
 
 
 class _Row(msgspec.Struct):
@@ -21,8 +21,8 @@ def migrated_campaign(stored: dict[str, Any], rows: Path, warnings: list[str]) -
     if campaign.get("by_strategy") is None:
         campaign["by_strategy"] = _totals(rows, warnings)
     names_its_system = campaign.get("system") or campaign.get("coverage_points")
-    if not names_its_system and DEFAULT.coverage_points:  # such a release searched only the default system
-        campaign["coverage_points"] = DEFAULT.coverage_points.load()
+    if not names_its_system:  # such a release searched only the default system
+        campaign["coverage_points"] = SITUATIONS
     return campaign
 
 

@@ -37,7 +37,6 @@ def code_hash() -> str:
     """SHA-256 of the source that decides what a run does, independent of where it is installed."""
     root = Path(__file__).parents[2]
     files = [path for package in ("paxos_impl", "nemesis", "harness") for path in (root / package).rglob("*.py")]
-    files += (root / "harness" / "plugins").glob("*.toml")
     return hashlib.sha256(b"".join(sorted(hashlib.sha256(path.read_bytes()).digest() for path in files))).hexdigest()
 
 

@@ -3,7 +3,7 @@
 import math
 from collections.abc import Iterator, Mapping
 
-from harness.plugins.registry import plugin_for
+from harness.system_kind import kind_for
 from nemesis.faults import Fault, fault_params
 from nemesis.faults.clock_dates import date_ns
 from nemesis.faults.clock_jump import FARTHEST_NS
@@ -33,7 +33,7 @@ def clock_problems(plan: Plan) -> Iterator[str]:
 
 def _limits(plan: Plan) -> list[tuple[int, int, str]]:
     """Each direction, how far a clock can move in it, and the end of the error message."""
-    if plugin_for(plan).traces_protocol:  # its nodes read a clock that has no date
+    if kind_for(plan).traces_protocol:  # its nodes read a clock that has no date
         return [
             (direction, FARTHEST_NS, "wrong by over 200 years; use a smaller offset") for direction in (BACK, AHEAD)
         ]

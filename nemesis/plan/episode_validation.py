@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from harness.plugins.registry import plugin_for
+from harness.system_kind import kind_for
 from nemesis.faults import Fault
 from nemesis.faults.partition import ARRIVE, IN_FLIGHT
 from nemesis.plan.data import Plan
@@ -18,7 +18,7 @@ def episode_problems(plan: Plan) -> Iterator[str]:
         if not fault.episode:
             yield from _outside_episode(where, fault)
             continue
-        if not plugin_for(plan).checks_printed_lines:
+        if not kind_for(plan).checks_printed_lines:
             yield f"{where}.episode: an episode follows printed steps, so the system file needs the pattern `learned`"
         yield from _in_episode(where, fault)
         first = first_in_stage.setdefault((fault.episode, fault.stage), index)

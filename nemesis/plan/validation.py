@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from msgspec.structs import asdict
 
-from harness.plugins.registry import plugin_for
+from harness.system_kind import kind_for
 from harness.text.times import planned_span
 from nemesis.faults import (
     ALL_CLIENTS,
@@ -101,17 +101,17 @@ def problems(plan: Plan, members: Members, functions: Iterable[str]) -> Iterator
             f'cluster.reads: "{plan.cluster.reads}" needs cluster.deployment "collapsed", because a separate '
             "proposer has no state to read"
         )
-    plugin = plugin_for(plan)
-    if plan.workload.malformed and not plugin.sends_malformed_requests:
+    system_kind = kind_for(plan)
+    if plan.workload.malformed and not system_kind.sends_malformed_requests:
         yield "workload.malformed: only clients of the built-in Paxos send such requests; leave it out"
     yield from _costs(plan)
     yield from _virtual(plan)
     yield from _mix(plan.workload.mix, list(functions))
     if plan.mutant is not None and not plan.mutant.id:
         yield "mutant.id: must name a planted bug"
-    if plan.cluster.deployment not in plugin.deployments:
+    if plan.cluster.deployment not in system_kind.deployments:
         yield 'system: needs cluster.deployment "system" or "maelstrom"; set both, or neither for the built-in Paxos'
-    elif plan.mutant is not None and not plugin.has_planted_bugs:
+    elif plan.mutant is not None and not system_kind.has_planted_bugs:
         yield "mutant: planted bugs belong to the built-in Paxos, and this plan names another system"
     yield from _names(plan)
     yield from _membership_changes(plan)
@@ -128,7 +128,7 @@ def problems(plan: Plan, members: Members, functions: Iterable[str]) -> Iterator
         yield from _while_forming(where, fault, plan)
         yield from _chained(where, fault, plan, members)
         yield from _fault(where, with_names, plan, members)
-        yield from _observable(f"{where}.trigger", fault.trigger, black_box=not plugin.traces_protocol)
+        yield from _observable(f"{where}.trigger", fault.trigger, black_box=not system_kind.traces_protocol)
         if fault.params.get("peer") and fault.params.get("way") == WITHIN:
             yield f"{where}.params.peer: messages within a node have no peer; leave out peer or way"
         if fault.params.get("peer") == ALL_CLIENTS and not (plan.client_links_faulty or only_delays(fault.kind)):
@@ -206,7 +206,7 @@ def _storm(plan: Plan) -> Iterator[str]:
 def _steps(plan: Plan, members: Members) -> Iterator[str]:
     if not plan.steps:
         return
-    if not plugin_for(plan).has_simulator:
+    if not kind_for(plan).has_simulator:
         yield "steps: only the built-in Paxos can be run step by step; give this system faults instead"
         return
     if plan.faults:
@@ -244,7 +244,7 @@ def _without_aliases(fault: Fault, members: Members) -> Fault:
 
 def _chained(where: str, fault: Fault, plan: Plan, members: Members) -> Iterator[str]:
     """Validate the fields that chain faults together (``scheduling/chained_scheduler.py``)."""
-    if (fault.until is not None or fault.from_ns is not None) and not plugin_for(plan).chained_faults:
+    if (fault.until is not None or fault.from_ns is not None) and not kind_for(plan).chained_faults:
         yield (
             f"{where}: until and from_ns need a plan with a system; for the built-in Paxos, use a trigger on one of "
             "its protocol steps"
@@ -290,7 +290,7 @@ def _until(where: str, fault: Fault, plan: Plan, members: Members) -> Iterator[s
     if not fault.duration_ns:
         yield f"{where}.duration_ns: a fault with until needs a limit, or -1 (until the final heal)"
     yield from _trigger(f"{where}.until", _without_aliases(fault, members).until or "", members)
-    yield from _observable(f"{where}.until", fault.until, black_box=not plugin_for(plan).traces_protocol)
+    yield from _observable(f"{where}.until", fault.until, black_box=not kind_for(plan).traces_protocol)
 
 
 def _names(plan: Plan) -> Iterator[str]:

@@ -42,8 +42,8 @@ from nemesis.triggers import ENDED, FAILOVER, FAULT, SERVED, VERIFIED, event_of,
 from nemesis.triggers.printed_steps import CAUGHT_UP, STEP, Party, PrintedStep, PrintedStepHost
 from nemesis.triggers.sites import operation_of
 
-GRID_NS = 50 * MILLISECOND
-REPORT_DELAY_NS = 150 * MILLISECOND
+GRID_NS: int = 50 * MILLISECOND
+REPORT_DELAY_NS: int = 150 * MILLISECOND
 """Clients report with a delay, so a success reported this soon after a fault began may predate the fault."""
 LOOK_AHEAD_NS = 400 * MILLISECOND
 """Frequent polling for the leader starts this long before a fault."""

@@ -12,7 +12,7 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
-from harness.plugins.registry import plugin_for
+from harness.system_kind import kind_for
 from nemesis.draws import Draw, between, choice, sample, stream
 from nemesis.faults import Fault, Parameter
 from nemesis.plan import MILLISECOND, SECOND, Plan, members
@@ -134,7 +134,7 @@ def isolate_and_kill_leader(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
     dead_ns = _ms(draw, 1500, 3000)
     leader = "leader"
     from_ns = None
-    if plugin_for(plan).chained_faults:
+    if kind_for(plan).chained_faults:
         # An alias is bound once, at `from_ns`, so the kill hits the isolated node even if another leads by then.
         leader = f"agent:{LEADER}"
         from_ns = at_ns

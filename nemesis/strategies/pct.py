@@ -10,7 +10,7 @@ from itertools import pairwise, permutations
 
 from msgspec.structs import replace
 
-from harness.plugins.registry import plugin_for
+from harness.system_kind import kind_for
 from nemesis.draws import Draw, between, choice, sample
 from nemesis.faults import Fault, Parameter
 from nemesis.plan import Plan, members
@@ -29,7 +29,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     faults: list[Fault] = []
     for rank, link in enumerate(slow):
         faults += _link_delays(plan, draw, link, rank, len(slow), changes)
-    if not plugin_for(plan).traces_protocol:
+    if not kind_for(plan).traces_protocol:
         # Which links a black-box system uses is unknown. As part of a scenario, a delay may hit an idle link.
         faults = [replace(delay, scenario="pct") for delay in faults]
     for _ in range(between(draw, 0, 2)):

@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from harness.plugins.registry import plugin_for
+from harness.system_kind import kind_for
 from nemesis.plan import Plan, Storm
 from nemesis.strategies import storm
 from nemesis.strategies.frame import Frame
@@ -10,6 +10,6 @@ from nemesis.strategies.frame import Frame
 
 def generate(seed: int, frame: Frame) -> Plan:
     plan = replace(storm.generate(seed, frame), strategy="rolling_upgrade")
-    if plugin_for(plan).chained_faults:
+    if kind_for(plan).chained_faults:
         return replace(plan, storm=Storm(rolling_upgrade=True))
     return plan

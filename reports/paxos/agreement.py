@@ -7,7 +7,7 @@ It shows which slots a node knows, and where nodes differ. For other systems, th
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
-from typing import Any, NamedTuple, cast
+from typing import Any, NamedTuple
 
 import msgspec
 import numpy as np
@@ -16,8 +16,8 @@ import numpy.typing as npt
 from harness.checkers.agreed_log import learned_slots
 from harness.checkers.blackbox.logged_values import claims, has_value, logged_values, with_role
 from harness.checkers.learned_values import LearnedValues
-from harness.plugins.registry import plugin_for_stored
 from harness.record.rows import Command
+from harness.system_kind import kind_for_stored
 from harness.systems.loading.declared import ROLES_NOTE
 from harness.text.lists import joined
 from reports.model import RunModel
@@ -78,8 +78,10 @@ class Slots:
 
 def slots(model: RunModel) -> Slots | None:
     """None if no learner recorded a slot, or the slot numbers span more than ``MAX_SLOTS``."""
-    if own_slots := plugin_for_stored(model.plan).slots:
-        return cast(Slots | None, own_slots(model))
+    return kind_for_stored(model.plan).slots(model)
+
+
+def traced_slots(model: RunModel) -> Slots | None:
     learned = learned_slots(model.protocol.files)
     if not learned.first or max(learned.first) - min(learned.first) >= MAX_SLOTS:
         return None

@@ -11,7 +11,6 @@ from typing import Any, NamedTuple
 
 from harness.checkers.anomalies.causes import FAULT_NOTE, without_faults
 from harness.findings.symptoms import is_consequence
-from harness.plugins.registry import PLUGINS
 from harness.record.explanation import Explanation, read_explanation
 from harness.record.results import (
     SHRINK_FACTS,
@@ -22,6 +21,7 @@ from harness.record.results import (
     Violation,
     leading_violation,
 )
+from harness.system_kind import kind_deployed_as
 
 MAX_UNRELATED = 3
 
@@ -82,7 +82,7 @@ def is_explicable(results: Results) -> bool:
 
 
 def is_traced(results: Results) -> bool:
-    return any(plugin.traces_protocol and results.deployment in plugin.deployments for plugin in PLUGINS)
+    return kind_deployed_as(results.deployment).traces_protocol
 
 
 def explain_command(directory: Path | str) -> str:

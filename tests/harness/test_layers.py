@@ -41,7 +41,7 @@ LAYERS = (
     {"harness.stored"},
     {"nemesis"},
     {"paxos_impl"},
-    {"harness.plugins", "harness.ipc", "harness.text", "harness.hidden_packages", "harness.introspection"},
+    {"harness.system_kind", "harness.ipc", "harness.text", "harness.hidden_packages", "harness.introspection"},
 )
 """From the top down. Packages in one layer do not import each other."""
 LAYER_OF = {package: layer for layer, packages in enumerate(LAYERS) for package in packages}
@@ -99,10 +99,8 @@ LOADED_BY_SHORT_NAME = {
     "harness.systems.bundled": "harness/systems/loading/find.py",
     "harness.devtools.known_bugs.releases.signs": "harness/devtools/known_bugs/releases/bugs/*.toml",
     "harness.paxos.meters": "harness/paxos/gate/revision.py",
-    "harness.paxos.strategies": "harness/plugins/paxos.toml",
     "nemesis": "nemesis/*.py",
     "nemesis.faults": "nemesis/faults/__init__.py",
-    "nemesis.strategies": "nemesis/strategies/*.py",
     "paxos_impl.mutants": "paxos_impl/mutants/*.py",
 }
 """A package -> the files that load its modules by their last names."""
@@ -172,8 +170,18 @@ def imports() -> dict[str, set[str]]:
     return found
 
 
-def edges() -> list[tuple[str, str]]:
+def all_edges() -> list[tuple[str, str]]:
     return [(module, imported) for module, named in imports().items() for imported in named]
+
+
+def is_registry(module: str) -> bool:
+    """These name code of any layer, and import it lazily."""
+    registries = ("harness.system_kind", "harness.backends.registry", "harness.stored.campaigns")
+    return module in registries or (module.endswith((".kind", ".strategies.catalogue")) and "faults" not in module)
+
+
+def edges() -> list[tuple[str, str]]:
+    return [edge for edge in all_edges() if not is_registry(edge[0])]
 
 
 def test_imports_are_found_at_any_depth_but_not_in_strings() -> None:
@@ -212,14 +220,14 @@ def test_top_of_a_folder_stays_readable(folder: str) -> None:
 
 
 def test_every_imported_module_exists() -> None:
-    assert [edge for edge in edges() if edge[1] not in imports()] == []
+    assert [edge for edge in all_edges() if edge[1] not in imports()] == []
 
 
 @pytest.mark.slow
 def test_every_module_is_used_by_the_product() -> None:
     """A module that only tests or benchmarks import is dead."""
     product = sources()
-    used = {module for _, module in edges()}
+    used = {module for _, module in all_edges()}
     for path in (*product.values(), *ROOT.glob("harness/**/*.toml"), *ROOT.glob("*.py"), ROOT / "Makefile"):
         used.update(re.findall(r"(?:harness|nemesis|paxos_impl|reports)(?:\.\w+)+", text_of(path)))
     for package, pattern in LOADED_BY_SHORT_NAME.items():
@@ -275,7 +283,7 @@ def reachable_from(module: str) -> set[str]:
     reached: set[str] = set()
     pending = {module}
     while pending:
-        new = imports()[pending.pop()] - reached
+        new = {module for module in imports()[pending.pop()] if not is_registry(module)} - reached
         reached |= new
         pending |= new
     return reached
@@ -304,12 +312,12 @@ def is_consensus(module: str) -> bool:
 def test_generic_code_does_not_import_the_code_of_consensus() -> None:
     """Without those imports, it can name neither the class nor its notes."""
     found = [edge for edge in edges() if is_consensus(edge[1]) and not is_consensus(edge[0])]
-    assert found == [], "add a capability or an entry point to harness/plugins/contract.py"
+    assert found == [], "add a method to harness/system_kind.py"
 
 
 def special_cases_for_consensus(source: str) -> list[int]:
     """The lines whose code names the class or its plug-in, or reads the plan's field ``system.plugin``."""
-    if "consensus" not in source.lower() and ".plugin" not in source.replace(".plugins", ""):
+    if "consensus" not in source.lower() and ".plugin" not in source:
         return []
     lines = []
     for node in ast.walk(ast.parse(source)):
@@ -329,7 +337,7 @@ def special_cases_for_consensus(source: str) -> list[int]:
         "from harness import Consensus as Base",
         "type(system).__name__ == 'Consensus'",
         "note(case, 'consensus')",
-        "plugin_for(plan) is CONSENSUS",
+        "kind_for(plan) is CONSENSUS",
         "digits = 6 if plan.system.plugin else 3",
     ],
 )
@@ -339,25 +347,26 @@ def test_special_case_for_consensus_is_found_in_code_but_not_in_comments(code: s
 
 @pytest.mark.slow
 def test_generic_code_does_not_name_the_plugin_of_consensus() -> None:
-    exempt = ("harness.plugins.registry", "nemesis.plan.data")
+    exempt = ("harness.system_kind", "nemesis.plan.data")
     generic = [module for module in sources() if not module.startswith(exempt) and not is_consensus(module)]
     generic.remove("harness")  # it exports the class
     found = [(module, line) for module in generic for line in special_cases_for_consensus(text_of(sources()[module]))]
-    assert found == [], "add a capability or an entry point to harness/plugins/contract.py"
+    assert found == [], "add a method to harness/system_kind.py"
 
 
 @pytest.mark.slow
-def test_importing_the_plugin_registry_imports_no_plugin() -> None:
-    code = "import sys, harness.plugins.registry; print(*sys.modules)"
+def test_finding_a_kind_imports_none_of_its_code() -> None:
+    code = "import sys, harness.system_kind as kinds; kinds.core_kinds(); print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
     own = {module for module in loaded if package_of(module) in LAYER_OF}
-    assert {module for module in own if package_of(module) != "harness.plugins"} == set()
+    assert {module for module in own if not is_registry(module) and sources()[module].stem != "__init__"} == set()
 
 
 def test_generic_code_never_branches_on_the_system_under_test() -> None:
     question = re.compile(r"\.built_in\b|\.system is (not )?None|if (not )?\S*plan\.system[: ]|[\"']harness\.paxos")
     exempt = (
         *PAXOS,
+        "harness.system_kind",
         "nemesis.plan.data",
         "harness.systems.loading.from_plan",
         "harness.devtools",
@@ -370,7 +379,7 @@ def test_generic_code_never_branches_on_the_system_under_test() -> None:
         if ".built_in" in line or ".system" in line or "harness.paxos" in line  # much faster than the pattern
         if question.search(line)
     ]
-    assert found == [], "add a capability or an entry point to harness/plugins/contract.py"
+    assert found == [], "add a method to harness/system_kind.py"
 
 
 @pytest.mark.slow
@@ -389,4 +398,5 @@ def test_running_a_users_system_loads_nothing_of_the_built_in_paxos(tmp_path: Pa
     loaded = {line.rpartition("|")[2].strip() for line in printed.splitlines() if "import time:" in line}
     assert {"reports.pages.run_page", "harness.backends.boxes.switch", "harness.clients.final_reads"} <= loaded
     loaded.discard("paxos_impl")  # the parent of the queues and the defaults
+    loaded -= {"harness.paxos", "harness.paxos.kind", "harness.paxos.strategies", "harness.paxos.strategies.catalogue"}
     assert [module for module in loaded if is_paxos(module)] == []

@@ -59,9 +59,9 @@ from harness.backends.restored_files import RESTORATION
 from harness.clients.context import call_in_context
 from harness.clients.processes import replace_node, run_load, run_probe
 from harness.errors import HarnessFault, UserError
-from harness.plugins.registry import plugin_for
 from harness.record import assertions
 from harness.redaction.masking import PLACEHOLDER, Mask
+from harness.system_kind import kind_for
 from harness.systems.containers.images.signals import signal_name
 from harness.systems.launching.container import containers, hostnames
 from harness.systems.launching.node_command import make_cluster
@@ -194,7 +194,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             log_events=dict(self.system.log_events),
             log_files=log_files_of(self.system),
             line_patterns=patterns_of(self.system),
-            stamp_decimals=6 if plugin_for(self.plan).checks_printed_lines else 3,
+            stamp_decimals=6 if kind_for(self.plan).checks_printed_lines else 3,
             limits_output=not self.plan.virtual.processor_s,
             secrets=secrets_of(self.plan),
             started_ns=self.started_ns,

@@ -48,8 +48,8 @@ from harness.checkers.blackbox.crashes import LOOP_NOTE
 from harness.errors import UserError
 from harness.ipc import procfs
 from harness.own_files import file_of
-from harness.plugins.registry import plugin_for
 from harness.record import assertions
+from harness.system_kind import kind_for
 from harness.systems.launching.container import containers, hostnames
 from harness.systems.launching.node_command import make_cluster, source_name
 from harness.systems.launching.placement import first_to_start, machines_of
@@ -236,7 +236,7 @@ class VirtualBackend:
             log_events=dict(self.system.log_events),
             log_files=log_files_of(self.system),
             line_patterns=patterns_of(self.system),
-            lines_by_process=plugin_for(self.plan).checks_printed_lines,
+            lines_by_process=kind_for(self.plan).checks_printed_lines,
             environment=dict(os.environ),
             trace=self._inspection.trace,
             trace_all=self._inspection.trace_all,

@@ -2,7 +2,7 @@
 
 from harness.checkers.case import Case
 from harness.checkers.recording import InjectedFault, Recording
-from harness.plugins.registry import plugin_for
+from harness.system_kind import kind_for
 from nemesis.faults import Trait, has_trait
 
 LEAST_WRITES = 3
@@ -10,7 +10,7 @@ LEAST_WRITES = 3
 
 def why_unmeasured(case: Case) -> str:
     """Empty unless every write succeeded in some period in which all nodes were dead."""
-    if plugin_for(case.plan).traces_protocol:  # its answers are checked against the trace
+    if kind_for(case.plan).traces_protocol:  # its answers are checked against the trace
         return ""
     run = Recording(case)
     crashes = [fault for fault in run.faults if _is_planned_crash(fault)]

@@ -13,9 +13,9 @@ from harness.checkers.histories.native import NativeEvent
 from harness.checkers.model import LOCAL_READ
 from harness.errors import UserError
 from harness.ownership import claim_outputs, write_output
-from harness.plugins.registry import plugin_for
 from harness.record.rows import NO_NODE, Operation, RecordedRun
 from harness.stored.plans import load_plan
+from harness.system_kind import kind_for
 
 Metadata = dict[str, Any]
 """Fields of the first event that say how the run was checked: ``model``, ``level``, ``init`` and ``final_reads_ns``."""
@@ -125,9 +125,9 @@ def export_run(directory: Path, target: Path) -> None:
 
 
 def _metadata(case: Case) -> Metadata:
-    plugin_model = plugin_for(case.plan).history_model
-    if plugin_model is not None:
-        return {"model": plugin_model}
+    own_model = kind_for(case.plan).history_model
+    if own_model is not None:
+        return {"model": own_model}
     workload = note(case, "workload")
     metadata = {"model": workload.get("model"), "level": workload.get("level"), "final_reads_ns": final_reads_ns(case)}
     if workload.get("init") is not None:

@@ -3,7 +3,7 @@
 1. The faults left no majority.
 2. The host's processors or disk held up the harness, the leader or every majority.
 3. A majority needed a node that was still starting.
-4. What the plug-in's *witness* reads from the system's own evidence, which may be ``unknown``.
+4. What the *witness* of the system's kind reads from the system's own evidence, which may be ``unknown``.
 
 Times use the record's clock, except in the arguments and results of ``attribute``.
 
@@ -26,12 +26,12 @@ from itertools import groupby, pairwise
 from typing import Protocol
 
 from harness.checkers.case import Case
-from harness.plugins.registry import plugin_for
 from harness.record.availability import MIN_THRESHOLD_NS
 from harness.record.fault_reach import NodeEvent, Obstacle, slowdowns
 from harness.record.majority import ConditionsOverTime
 from harness.record.outage_causes import AVOIDABLE, HOST_STALLS, Cause
 from harness.record.periods import Period, merged
+from harness.system_kind import kind_for
 
 ORDINARY_WAIT_NS = 20_000_000
 """Even a healthy request takes time to reach the leader, to be committed and to be answered.
@@ -63,7 +63,7 @@ def attribute(case: Case, events: Iterable[NodeEvent], outages: Sequence[Period]
     if not outages:
         return {}
     zero_ns = case.started_ns
-    witness: Witness = plugin_for(case.plan).outage_witness(case)
+    witness = kind_for(case.plan).outage_witness(case)
     hindrances = [*slowdowns(case.plan, case.faults, case.ended_ns), *witness.obstacles(), *_host_stalls(case)]
     hindrances += _long_stalls(hindrances)
     timeline = ConditionsOverTime(case.plan, case.faults, events, case.ended_ns, hindrances)

@@ -16,7 +16,6 @@ from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.coverage import all_of
 from harness.checkers.outages.attribution import attribute
-from harness.plugins.registry import plugin_for
 from harness.record.availability import Availability
 from harness.record.fault_reach import NodeEvent
 from harness.record.majority import RELEVANT_EVENTS, without_majority
@@ -24,6 +23,7 @@ from harness.record.outage_causes import LABELS, ranked
 from harness.record.results import CheckResult, Coverage, Verdict
 from harness.record.rows import NO_CONNECTION, NO_NODE
 from harness.record.service_level import ServiceLevel
+from harness.system_kind import kind_for
 from harness.text.times import span
 from nemesis.faults.verify import VERIFY
 
@@ -55,7 +55,7 @@ def availability_of(case: Case) -> Availability:
 
 
 def _node_events(case: Case) -> Iterator[NodeEvent]:
-    if plugin_for(case.plan).traces_protocol:
+    if kind_for(case.plan).traces_protocol:
         for (node, _), rows in (*case.decided.items(), *case.trace.items()):
             yield from (NodeEvent(node, row) for row in rows.of_kinds(*RELEVANT_EVENTS))
 
@@ -78,7 +78,7 @@ def check(case: Case) -> CheckResult:
     coverage = all_of(len(case.calls), "operations")
     has_faults = any(fault.kind != VERIFY for fault in case.plan.faults)
     # A Paxos may drop most requests, as its followers do, and still decide all the time.
-    kept_deciding = case.plugin_outages is not None and level.served > 0 and not level.overall.outages
+    kept_deciding = case.own_outages is not None and level.served > 0 and not level.overall.outages
     if not has_faults and not kept_deciding and (summary := _mostly_failed(case, level.started)):
         return CheckResult(NAME, Verdict.INCONCLUSIVE, summary, (), stats, ABOUT, coverage=coverage)
     return CheckResult(NAME, Verdict.PASS, _summary(level), (), stats, ABOUT, coverage=coverage)

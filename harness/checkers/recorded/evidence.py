@@ -23,10 +23,10 @@ from harness.checkers.case import Case
 from harness.checkers.recorded.fault_results import Facts, facts_of
 from harness.checkers.recorded.missed_targets import MissedTargets, is_generated
 from harness.checkers.recording import Recording
-from harness.plugins.registry import plugin_for
 from harness.record.excuses import Excuse, in_one_run, voiding
 from harness.record.results import CheckResult, Coverage, FaultResult, Verdict
 from harness.record.rows import UNPLANNED
+from harness.system_kind import kind_for
 from nemesis.faults import KINDS, Fault, ignores_target
 from nemesis.faults.children import NO_CHILDREN
 from nemesis.faults.messages import WITHIN
@@ -63,7 +63,7 @@ def _client_links_hint(case: Case, fault: FaultResult) -> str:
 
 def _one_process_hint(case: Case, missing: list[FaultResult]) -> str:
     """Advice for a program whose agents are not processes."""
-    if not plugin_for(case.plan).children_are_agents:
+    if not kind_for(case.plan).children_are_agents:
         return ""
     for fault in missing:
         facts = facts_of(fault)
@@ -116,7 +116,7 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
         "landed": sum(fault.landed for fault in faults),
         "ok_inside": sum(fault.operations_ok_inside for fault in faults),
     }
-    if not plugin_for(case.plan).traces_protocol:
+    if not kind_for(case.plan).traces_protocol:
         stats["by_role"] = _by_role(case, faults)
     if why := _why_script_is_incomplete(case):
         return CheckResult(NAME, Verdict.INCONCLUSIVE, why, (), stats, ABOUT)
@@ -166,15 +166,14 @@ def _why_inconclusive(case: Case, faults: tuple[FaultResult, ...]) -> str:
     if missing:
         first = missing[0]
         total = f"{len(missing)} of {len(faults)} planned faults had no effect"
-        if explain := plugin_for(case.plan).why_faults_missed:
-            total += explain(case)
+        total += kind_for(case.plan).why_faults_missed(case)
         hint = _client_links_hint(case, first) or _one_process_hint(case, missing)
         return f"{total}; fault {first.index} ({first.kind}): {_why_no_effect(first)}{hint}"
     for fault in faults:
         weakened = facts_of(fault).weakened
         if weakened is not None and not planned[fault.index].scenario:
             return f"fault {fault.index} ({fault.kind}): {weakened}"
-    if not plugin_for(case.plan).checks_answers:
+    if not kind_for(case.plan).checks_answers:
         return ""
     # A single node cannot serve while it is down, and neither can an application while its database is.
     is_cluster = len(case.roster.names) > 1 and not trusted(case)

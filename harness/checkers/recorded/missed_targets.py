@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 from harness.checkers.blackbox.facts import declared, notes
 from harness.checkers.case import Case
-from harness.plugins.registry import plugin_for
 from harness.record.results import FaultResult
+from harness.system_kind import kind_for
 from nemesis.faults import KINDS, Fault, ignores_target
 from nemesis.faults.evidence import LEADER
 from nemesis.plan import SECOND, Plan
@@ -85,12 +85,12 @@ class MissedTargets:
             return "use the shape isolate or one_way, or leave out the target"
         if plan.cluster.deployment == "maelstrom":
             return "Maelstrom nodes do not report a leader, so use the target one or agent:NAME"
-        if plugin_for(plan).traces_protocol or self._polled or (self._logged and plugin_for(plan).checks_printed_lines):
+        if kind_for(plan).traces_protocol or self._polled or (self._logged and kind_for(plan).checks_printed_lines):
             return 'start it later, or give it "trigger": "leader" and "target": "it"'
         if self._logged:
             return 'start it later, or give it "trigger": "leader" and "target": "it"; if the system has leader(), check it'
         if self._patterns:
             return "no node logged an election, so check the pattern in log_events"
-        if plugin_for(plan).checks_printed_lines:
+        if kind_for(plan).checks_printed_lines:
             return 'use the target step:proposer in an episode, or declare log_events = {"elected": PATTERN}'
         return 'the system file needs a leader() that names a node, or log_events = {"elected": PATTERN}'

@@ -38,7 +38,7 @@ _KEEP_AWAY = (Trait.FREEZES, Trait.ISOLATES, Trait.RESTARTS)
 
 
 def counts(case: Case) -> dict[str, dict[str, int]]:
-    """The plug-in's entry point."""
+    """The counts for results.json."""
     if not note(case, NOTE):
         return {}
     record = record_of(case)

@@ -16,7 +16,7 @@ from harness.failures.explaining.traffic import LOG_PRECISION_NS
 from harness.record.observations import Message
 from nemesis.plan import MILLISECOND
 
-REACTION_NS = 25 * MILLISECOND
+REACTION_NS: int = 25 * MILLISECOND
 """What an agent does later than this after a message usually comes from a timer."""
 MAX_IN_ONE_READ = 100
 

@@ -22,11 +22,11 @@ from harness.consensus.system import CATCH_UP, NOTE, PROGRESS, Declaration, load
 from harness.consensus.trial import pace
 from harness.errors import UserError
 from harness.ipc import procfs
-from harness.plugins.registry import plugin_for, plugin_of
 from harness.record.rows import FaultEvent, RecordedRun
 from harness.runs import early_end
 from harness.runs.lifecycle import Lifecycle, validate_system
 from harness.runs.run import Run
+from harness.system_kind import kind_declared_by, kind_for
 from harness.systems.loading.from_plan import system_of, system_used
 from harness.systems.loading.hooks import client_nodes, client_roles
 from harness.systems.printed_log import LOG_MEMBERS
@@ -41,7 +41,7 @@ from nemesis.triggers.printed_steps import ACCEPTED, LEARNED, PROMISED, pattern_
 
 MAX_BUSY_NS = 3 * SECOND
 """How long the start of a role may keep its processes busy. One that polls never falls idle."""
-PAUSE_NS = 250 * MILLISECOND
+PAUSE_NS: int = 250 * MILLISECOND
 FIRST_POLL_NS = 500 * MILLISECOND
 MAX_RECOVERIES = 5
 """While a backlog shrinks, the run goes on for at most this multiple of the recovery time."""
@@ -56,7 +56,7 @@ class CountsCalls(Protocol):
 def validate_steps(plan: Plan) -> None:
     """Raises UserError if the plan waits for steps that its system does not print."""
     system = system_of(plan)
-    if plugin_of(system) is not plugin_for(plan):
+    if kind_declared_by(system) is not kind_for(plan):
         raise UserError("this plan was made for a system file with other declarations; pass it with --plan")
     validate_system(plan)
     for index, fault in enumerate(plan.faults):

@@ -15,7 +15,7 @@ from harness.consensus.clients.submissions import READY
 from harness.consensus.history import history_of
 from harness.consensus.running.log_watch import FIRST_POLL_NS, PAUSE_NS, LogWatch, validate_steps
 from harness.consensus.running.unaided_wait import UnaidedWait
-from harness.consensus.system import PLUGIN, defines, load_hook
+from harness.consensus.system import KIND_NAME, defines, load_hook
 from harness.errors import UserError
 from harness.record.rows import Operation, RowWriter
 from harness.runs.forming import Forming
@@ -78,7 +78,7 @@ class ConsensusProcedure:
         lifecycle.declare(log.model.serving_quorums())
         lifecycle.start_backend()
         log.follow_steps()
-        lifecycle.start_clients(PLUGIN)
+        lifecycle.start_clients(KIND_NAME)
         log.start_roles()
         Forming(run, self._backend, self._set_up).inject_faults()
         # A program that makes its own values begins at once, and so must the faults.

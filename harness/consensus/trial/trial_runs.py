@@ -18,13 +18,13 @@ from harness.consensus.system import load_hook
 from harness.consensus.trial.pace import SCRIPT_INSTANCES, Observed, measure_pace
 from harness.consensus.trial.unreached_addresses import failed_calls_hint
 from harness.errors import UserError
-from harness.plugins.contract import Trial
 from harness.record.log_lines import last_lines, reading_logs_once
 from harness.record.results import Results, Verdict, is_disagreement
 from harness.record.rows import RecordedRun
 from harness.record.store import new_run_directory
 from harness.record.unmasked_checks import has_unmasked_checks
 from harness.runs.execute import execute
+from harness.runs.trial_result import Trial
 from harness.systems.loading.from_plan import named_system, system_of
 from harness.text.times import instant
 from nemesis.plan import SECOND, Plan

@@ -27,7 +27,6 @@ from harness.failures.bundles.references import (
 )
 from harness.failures.bundles.trial import Sender, Trial
 from harness.files import is_shared_directory
-from harness.plugins.registry import plugin_for
 from harness.record.explanation import FILE as EXPLANATION
 from harness.record.explanation import Explanation, find_explanation
 from harness.record.results import SHRUNK_PLAN, read_results
@@ -39,6 +38,7 @@ from harness.runs.opened_files import opened_in
 from harness.runs.run_secrets import secrets_of_run
 from harness.runs.variables import HIDDEN, VARIABLES
 from harness.stored.plans import encode_copy, load_plan
+from harness.system_kind import kind_for
 from harness.systems.containers.compose.variables import BUNDLED_VALUES, Usage
 from harness.systems.loading.find import folder_of, load
 from harness.systems.loading.from_plan import named_system
@@ -93,7 +93,7 @@ class BundleWriter:
         files = {name: run / name for name in PLANS} | {SHRUNK_PLAN: shrunk or run / SHRUNK_PLAN}
         self._plans = {name: load_plan(file) for name, file in files.items() if file.is_file()}
         plan = next(iter(self._plans.values()))  # PLANS lists the shrunk plan first
-        self._has_system_file = plugin_for(plan).has_system_file
+        self._has_system_file = kind_for(plan).has_system_file
         system = named_system(plan) if self._has_system_file else SystemUsed("")
         self._smallest_plan = plan
         self._system = system

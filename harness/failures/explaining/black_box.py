@@ -55,12 +55,12 @@ from harness.failures.explaining.walk import walk
 from harness.failures.reproducing.backend_choice import deterministic_backend
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.replay import changed_programs
-from harness.plugins.registry import plugin_for
 from harness.record.explanation import Explanation
 from harness.record.observations import DISK_AT_START, read_observations
 from harness.record.replacing import add_to_record
 from harness.record.results import STATES_DIFFER
 from harness.record.store import read_environment
+from harness.system_kind import kind_for
 from harness.systems.loading.from_plan import named_system, system_of
 from harness.systems.loading.hooks import node_roles, trusted_names
 from harness.temporary import TemporaryDirectory
@@ -148,8 +148,8 @@ def _why_different(plan: Plan, run: Path, replay: Path) -> str:
 def _unobserved(subject: Subject, replayer: Replayer, why: str) -> Explanation:
     """What the record alone shows."""
     roots = Clues(notes=[f"{why} These events come from the record alone."])
-    if subject.disputed_instance:
-        return _of_dispute(_account_of(subject, Evidence(())), Taken(), replayer, roots.notes)
+    if account := kind_for(subject.plan).dispute_account(subject, Evidence(())):
+        return _of_dispute(account, Taken(), replayer, roots.notes)
     scene = Scene(subject, Evidence(()))
     add_proof(subject, roots)
     add_states(subject, roots)
@@ -160,8 +160,7 @@ def _unobserved(subject: Subject, replayer: Replayer, why: str) -> Explanation:
 
 def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, notes: list[str]) -> Explanation:
     evidence = read_evidence(replay, subject)
-    if subject.disputed_instance:
-        account = _account_of(subject, evidence)
+    if account := kind_for(subject.plan).dispute_account(subject, evidence):
         taken = take_stacks(subject, evidence, account.stack_clues(), replay, replayer)
         return _of_dispute(account, taken, replayer, notes)
     if _application_roles(subject.plan) and (drawn := SideBySide(subject, replay).draw()):
@@ -224,22 +223,15 @@ def _heaviest(clues: list[Clue]) -> list[Clue]:
     return list(heaviest.values())
 
 
-class _Account(Protocol):
-    """A plug-in's account of a disputed instance."""
+class DisputeAccount(Protocol):
+    """Explains a disputed instance, ballot by ballot."""
 
     def stack_clues(self) -> list[Clue]: ...
 
     def explanation(self, taken: Taken) -> Explanation: ...
 
 
-def _account_of(subject: Subject, evidence: Evidence) -> _Account:
-    make_account = plugin_for(subject.plan).dispute_account
-    assert make_account is not None, "a plug-in with `disputed_instance` needs it"
-    account: _Account = make_account(subject, evidence)
-    return account
-
-
-def _of_dispute(account: _Account, taken: Taken, replayer: Replayer, why_inexact: list[str]) -> Explanation:
+def _of_dispute(account: DisputeAccount, taken: Taken, replayer: Replayer, why_inexact: list[str]) -> Explanation:
     explanation = account.explanation(taken)
     notes = [*why_inexact, *explanation.notes, *dict.fromkeys(taken.problems), *_settings_note(replayer.plan)]
     sources = find_sources(replayer.plan, explanation.events, chain.from_iterable(taken.stacks.values()), notes)

@@ -1,4 +1,4 @@
-"""Explains a failed run of any system. The plug-in does the work, and is imported only then."""
+"""Explains a failed run of any system. Its kind does the work, and is imported only then."""
 
 from collections.abc import Callable
 from contextlib import suppress
@@ -6,10 +6,10 @@ from pathlib import Path
 
 import msgspec
 
-from harness.plugins.registry import plugin_for
 from harness.record.explanation import Explanation, write_explanation
 from harness.redaction.masking import Mask
 from harness.runs.run_secrets import secrets_of_run
+from harness.system_kind import kind_for
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import Symptom
 
@@ -18,9 +18,9 @@ Progress = Callable[[str], None]
 
 
 def explain_run(plan: Plan, run: Path, symptom: Symptom | None, scratch: Path, progress: Progress) -> Explanation:
-    """Explain a failed run as its plug-in does, and save the result there if that is possible."""
-    explanation: Explanation = plugin_for(plan).explain(plan, run, symptom, scratch, progress)
-    if plugin_for(plan).has_system_file:  # the record may be older than what is known about its secrets
+    """Explain a failed run as its kind of system does, and save the result there if that is possible."""
+    explanation = kind_for(plan).explain(plan, run, symptom, scratch, progress)
+    if kind_for(plan).has_system_file:  # the record may be older than what is known about its secrets
         mask = Mask(secrets_of_run(plan, run))
         explanation = msgspec.convert(mask.nested(msgspec.to_builtins(explanation)), Explanation)
     with suppress(OSError):

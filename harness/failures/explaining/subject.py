@@ -14,7 +14,6 @@ from harness.checkers.recording import Op, Recording
 from harness.failures.explaining.differences import Difference, differences_in
 from harness.failures.explaining.digests import Digests, digests_until
 from harness.findings.symptoms import CRASH, OUTAGE, failures_in, is_similar
-from harness.plugins.registry import plugin_for
 from harness.record.observations import Message, Moment, Watch
 from harness.record.results import (
     DIAGNOSIS,
@@ -27,6 +26,7 @@ from harness.record.results import (
 )
 from harness.record.rows import RecordedRun
 from harness.stored.plans import load_plan
+from harness.system_kind import kind_for
 from harness.workloads.specified.calls import is_call
 from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.plan.reproducer import Symptom
@@ -90,8 +90,7 @@ class Subject:
     @property
     def disputed_instance(self) -> str:
         """The instance in which the system has broken a rule of safety, or ""."""
-        find_instance = plugin_for(self.plan).disputed_instance
-        return str(find_instance(self.violation)) if find_instance else ""
+        return kind_for(self.plan).disputed_instance(self.violation)
 
     @cached_property
     def proof(self) -> list[dict[str, Any]]:

@@ -17,9 +17,9 @@ import msgspec
 from harness.backends.isolation.network import node_address
 from harness.failures.reproducing.failing_build import RecordedBuild, build_of
 from harness.failures.reproducing.own_build import reject_old_checkout, reject_stale_worker
-from harness.plugins.registry import plugin_for
 from harness.redaction.masking import Mask
 from harness.runs.variables import HIDDEN, is_own_code, names_used_by
+from harness.system_kind import kind_for
 from harness.systems.launching.node_command import commands_of, make_cluster
 from harness.systems.loading.from_plan import named_system, system_of
 from harness.systems.loading.secret_values import secrets_of
@@ -188,7 +188,7 @@ def _code_changes(before: SystemUsed, now: SystemUsed) -> Iterator[str]:
 
 def _first_command(plan: Plan) -> list[str]:
     """The first node's command line with secrets masked; empty if it is not known."""
-    if plugin_for(plan).has_simulator:
+    if kind_for(plan).has_simulator:
         return []
     with suppress(Exception):  # a hook may need what setup() stores, and the run reports any real mistake
         system = system_of(plan)

@@ -8,12 +8,12 @@ from typing import NamedTuple
 import msgspec
 
 from harness.errors import UserError
-from harness.plugins.registry import plugin_for
 from harness.record.results import SHRUNK_PLAN, read_results
 from harness.record.store import read_environment
 from harness.runs.opened_files import opened_in
 from harness.runs.plan_file import plan_path
 from harness.runs.variables import VARIABLES, variables_of_run
+from harness.system_kind import kind_for
 from harness.workers.transfer import code_hash
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import FailingBuild
@@ -33,7 +33,7 @@ class RecordedBuild(NamedTuple):
 
 def build_of(plan: Plan, files: Mapping[str, str]) -> FailingBuild:
     """The build that a run of the plan has just tested. ``files``: path -> hash of those that it opened."""
-    if plugin_for(plan).has_simulator:
+    if kind_for(plan).has_simulator:
         return FailingBuild(_shortened({BUILT_IN: code_hash()}))
     return FailingBuild(_shortened(files), variables_of_run(plan, files), str(Path.cwd()))
 

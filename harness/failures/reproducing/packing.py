@@ -16,7 +16,7 @@ from harness.failures.reproducing.reach import Reach, reach_of
 from harness.failures.reproducing.runner import Attempt, Tactics, discard_record
 from harness.failures.reproducing.shrinking.excerpt import is_throughout, moved, start_ns
 from harness.findings.symptoms import CRASH, DISAGREEMENT, WRONG_DATA
-from harness.plugins.registry import has_own_steps
+from harness.system_kind import kind_for
 from harness.systems.loading.from_plan import system_of
 from nemesis.faults import Fault, Trait, kinds_with
 from nemesis.faults.verify import VERIFY
@@ -69,7 +69,7 @@ def can_pack(plan: Plan, backend: str) -> bool:
     """Only plans in virtual time are packed, and none that lists its calls or changes a node for good."""
     if backend != BACKEND or plan.storm is not None or plan.calls:
         return False
-    if has_own_steps(plan):
+    if kind_for(plan).own_steps(plan):
         return False
     system = system_of(plan)
     kinds = {fault.kind for fault in plan.faults}

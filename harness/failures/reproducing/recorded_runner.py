@@ -6,7 +6,6 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from functools import partial
 from pathlib import Path
-from pkgutil import resolve_name
 
 import msgspec
 from msgspec.structs import replace
@@ -192,8 +191,7 @@ class RecordedRunner:
 
     def difference(self, one: Path, other: Path) -> str:
         """Where two recorded runs diverge; empty if they do not, or if the backend cannot tell."""
-        function = BACKENDS[self.backend].first_difference
-        return str(resolve_name(function)(one, other)) if function else ""
+        return BACKENDS[self.backend].first_difference(one, other)
 
     def same_failure(self, rule: str, other: str) -> bool:
         return self._wanted is not None or not kinds_of_rules([rule]).isdisjoint(kinds_of_rules([other]))

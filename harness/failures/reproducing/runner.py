@@ -1,7 +1,7 @@
 """Runners: how campaigns, replay and shrinking run a plan on one backend.
 
 Any registered backend is served by ``RecordedRunner``, which records a run and checks the record. A backend that can do
-better, such as a simulator that checks in memory, gets its own runner from its plug-in.
+better, such as a simulator that checks in memory, gets its own runner from its kind of system.
 """
 
 import shutil
@@ -15,11 +15,11 @@ from msgspec.structs import replace
 from harness.backends.registry import BACKENDS
 from harness.findings.signature import Signature
 from harness.findings.symptoms import Failure, is_same, is_similar
-from harness.plugins.registry import plugin_deployed_as
 from harness.record.excuses import Excuse
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import Results, Verdict, Violation
 from harness.record.scope import Scope
+from harness.system_kind import kind_deployed_as
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import SourceLine, Symptom
 
@@ -257,8 +257,7 @@ class Tactics(Protocol):
 
 
 def runner_for(backend: str) -> Runner:
-    runner: Runner = plugin_deployed_as(BACKENDS[backend].deployments[0]).runner(backend)
-    return runner
+    return kind_deployed_as(BACKENDS[backend].deployments[0]).runner(backend)
 
 
 def first_of_each_rule(violations: Iterable[Violation]) -> tuple[Violation, ...]:

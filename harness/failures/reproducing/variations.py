@@ -2,7 +2,7 @@
 
 If you raise an election timeout, the plan's partition may end before there is an election. Two things make up for that:
 
-* A plug-in that measures a program's pace gives the plan at the new pace too. Each of its *timings* must pass.
+* A kind of system that measures a program's pace gives the plan at the new pace too. Each of its *timings* must pass.
 * If the variations keep missing an event for lack of time, their waits grow, in the steps of ``PATIENCE``.
 """
 
@@ -15,8 +15,8 @@ from msgspec.structs import replace
 from harness.failures.reproducing.reach import Reach, reach_of
 from harness.failures.reproducing.runner import Attempt, Tactics
 from harness.failures.reproducing.waits import when_it_came
-from harness.plugins.registry import has_own_steps, plugin_for
 from harness.record.results import Verdict
+from harness.system_kind import kind_for
 from nemesis.faults import Fault
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Pace, Plan, scaled
@@ -68,8 +68,10 @@ class Variations:
         # so that its site merely counts as not reached.
         faults = tuple(replace(fault, scenario=fault.scenario or "retest") for fault in stored.faults)
         self.stored = replace(stored, faults=faults)
-        at_pace = plugin_for(stored).at_pace if has_own_steps(stored) else None
-        self.paced: Paced = at_pace(self.stored, pace, measured.waits) if at_pace and pace else Paced((self.stored,))
+        own_steps = kind_for(stored).own_steps(stored)
+        self.paced = Paced((self.stored,))
+        if own_steps and pace:
+            self.paced = own_steps.at_pace(self.stored, pace, measured.waits)
         self.patience = 1
         self.has_given_up = False
         """Whether an event keeps missing even with the longest waits."""

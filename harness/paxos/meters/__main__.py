@@ -10,6 +10,7 @@ import contextlib
 import gc
 import os
 import pickle
+import pkgutil
 import resource
 import signal
 import sys
@@ -37,7 +38,7 @@ from harness.paxos.meters.plans import plan_from
 from harness.paxos.meters.requests import Check, Checked, Failed, Measure, Request
 from harness.paxos.meters.variations import varied
 from nemesis.plan import Plan, encode_plan
-from nemesis.strategies import STRATEGIES, generate
+from nemesis.strategies import generate
 
 PROCESSOR_LIMIT_S = 60
 ORDERS_LIMIT_S = 15
@@ -47,11 +48,18 @@ LIBRARY_LIMIT_S = 90
 MEMORY_LIMIT_BYTES = 4 << 30
 
 
+def _import_strategies() -> None:
+    """Import every strategy by its file, which works in any revision."""
+    for package in map(import_module, ("nemesis.strategies", "harness.paxos.strategies")):
+        for module in pkgutil.iter_modules(package.__path__, f"{package.__name__}."):
+            if not module.ispkg:
+                import_module(module.name)
+
+
 def main() -> None:
     answers = os.fdopen(os.dup(sys.stdout.fileno()), "wb")
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # the tested code may print
-    for strategy in STRATEGIES.values():
-        import_module(strategy.module)
+    _import_strategies()
     gc.freeze()
     marks = hits.mapped()
     marked_by_imports = marks[:]  # what these lines have computed is part of every run

@@ -1,1 +1,1 @@
-"""Strategies that know the protocol of the built-in Paxos. They are listed in ``harness/plugins/paxos.toml``."""
+"""Strategies that know the protocol of the built-in Paxos. They are listed in ``catalogue.py``."""

@@ -17,7 +17,6 @@ from harness.failures.reproducing.backend_choice import deterministic_backend
 from harness.failures.reproducing.failing_steps import missed_by_failing_run, waits_of_failing_run
 from harness.failures.reproducing.runner import Attempt, Tactics, discard_record, runner_for
 from harness.failures.reproducing.variations import Variations
-from harness.plugins.registry import plugin_for
 from harness.record.results import Verdict
 from harness.regression.bisecting.bisection import Target
 from harness.regression.bisecting.journal import Trial
@@ -33,6 +32,7 @@ from harness.regression.system.failover import FAILOVER, with_takeover
 from harness.regression.system.recovery import measure_plan
 from harness.runs.current_system import current_system
 from harness.runs.system_plan import PlanOptions
+from harness.system_kind import kind_for
 from harness.systems.loading.find import named
 from harness.temporary import TemporaryDirectory
 from harness.workers.pool import WorkerDied
@@ -282,7 +282,7 @@ class _Meter:
     def prepare(self, call: Call, provenance: Provenance, system: str, store: Path) -> RunTrial:
         bench: Bench = call(prepare_bench, provenance, replace(self._asked, system=system), store, 0)
         metric = self._metric
-        if metric.name == RECOVERY and not plugin_for(bench.first_plan).service.load().uses_gate_plans:
+        if metric.name == RECOVERY and not kind_for(bench.first_plan).service().uses_gate_plans:
             metric = metric._replace(scenario=FAILOVER)
         fit = self._fit or bench.fit
         if metric.scenario == FAILOVER and fit.takeover is None:

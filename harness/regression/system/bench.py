@@ -11,12 +11,12 @@ from harness.api.listener import Listener
 from harness.api.planning import task_maker
 from harness.api.preparing import Preparation, prepare
 from harness.failures.reproducing.backend_choice import deterministic_backend
-from harness.plugins.registry import plugin_for
 from harness.regression.provenance import Provenance
 from harness.regression.system.service import FaultLimits, Service
 from harness.regression.system.tally import Tally
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions, base_plan
+from harness.system_kind import kind_for
 from harness.systems.loading.from_plan import system_of
 from nemesis.plan import MILLISECOND, Plan
 
@@ -66,8 +66,8 @@ class Bench(NamedTuple):
 
     def service(self) -> Service:
         """Call this in a worker of the build."""
-        service: Service = plugin_for(self.first_plan).service(self.first_plan, self.fit.faults)
-        return service
+        service_class = kind_for(self.first_plan).service()
+        return service_class(self.first_plan, self.fit.faults)
 
     def plan(self, fields: dict[str, Any], name: str) -> Plan:
         """A plan for a measurement. Each build has its own time to recover, so a slow one is not taken for a dead one."""

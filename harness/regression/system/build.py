@@ -9,7 +9,6 @@ from msgspec.structs import replace
 
 from harness.api.preparing import Preparation
 from harness.errors import HarnessFault, UserError
-from harness.plugins.registry import plugin_for
 from harness.record.figures import Figures
 from harness.regression.builds import BuildWorkers
 from harness.regression.measure import Measured
@@ -27,6 +26,7 @@ from harness.regression.system.service import Amounts
 from harness.regression.system.sustained_load import fit_load
 from harness.regression.system.tally import Tally, Violated
 from harness.runs.system_plan import PlanOptions, base_plan
+from harness.system_kind import kind_for
 from harness.temporary import TemporaryDirectory
 
 BASE_SHARE = 0.25
@@ -86,11 +86,11 @@ class Build:
 
     @property
     def uses_gate_plans(self) -> bool:
-        return bool(plugin_for(self.bench.first_plan).service.load().uses_gate_plans)
+        return kind_for(self.bench.first_plan).service().uses_gate_plans
 
     @property
     def counts_situations(self) -> bool:
-        return plugin_for(self.bench.first_plan).checks_printed_lines
+        return kind_for(self.bench.first_plan).checks_printed_lines
 
     @cached_property
     def scope(self) -> Scope:
@@ -235,6 +235,6 @@ def to_store(build: Build, store: Path, duration_ns: int | None) -> Stored:
     fit = build.fit
     if fit.takeover and FAILOVER not in costs:
         fit = replace(fit, takeover=None, why_no_takeover="some runs of the baseline served no request")
-    budget_s = BASE_SHARE * plugin_for(build.bench.first_plan).gate_budget_s
+    budget_s = BASE_SHARE * kind_for(build.bench.first_plan).gate_budget_s
     situations = build.reached(0, budget_s, None) if build.counts_situations else None
     return Stored(costs, fit, situations, build.scope)

@@ -13,7 +13,6 @@ from msgspec.structs import replace
 from harness.backends.lines.coverage import read_coverage
 from harness.backends.virtual.kernel.call_log import count_calls
 from harness.checkers.case import Case
-from harness.plugins.registry import plugin_for
 from harness.record.rows import TIMED_OUT, RecordedRun
 from harness.record.safety import is_stall_rule
 from harness.record.scrubbing import WIRE
@@ -30,6 +29,7 @@ from harness.regression.system.scope.aspects import Seen
 from harness.regression.system.scope.comparison import watched_lines
 from harness.regression.system.service import Amounts
 from harness.runs.opened_files import opened_in
+from harness.system_kind import kind_for
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Plan
 
@@ -98,10 +98,10 @@ def measure_costs(bench: Bench, scenario_and_seed: tuple[str, int]) -> CostRun:
         return measure_restart(bench, scenario, seed)
     if scenario in (SHORT_FAULTS, LATE_MESSAGES):
         return _under_short_faults(bench, scenario, seed)
-    scenarios = plugin_for(bench.first_plan).cost_scenarios or SCENARIOS
+    scenarios = kind_for(bench.first_plan).cost_scenarios()
     plan = bench.slowed(bench.plan(scenarios[scenario] | {"seed": seed}, f"the scenario {scenario!r}"))
     plan = replace(plan, virtual=replace(plan.virtual, lazy_leader=True))  # polls would count as the system's costs
-    has_clients = plugin_for(plan).checks_answers
+    has_clients = kind_for(plan).checks_answers
     if has_clients:
         plan = _with_easing_load(plan)
     with recorded(bench, plan, scenario) as (directory, results):

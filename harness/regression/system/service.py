@@ -1,4 +1,4 @@
-"""What the gate needs to know about a kind of system in order to measure it under faults. See ``Plugin.service``."""
+"""What the gate needs to know about a kind of system in order to measure it under faults. See ``SystemKind``."""
 
 from collections import Counter
 from collections.abc import Sequence

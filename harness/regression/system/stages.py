@@ -11,7 +11,6 @@ from msgspec.structs import replace
 
 from harness.backends.lines.coverage import Coverage
 from harness.errors import HarnessFault, UserError
-from harness.plugins.registry import plugin_for
 from harness.record.figures import Figures
 from harness.regression.builds import BuildFailed
 from harness.regression.change import Reference
@@ -44,6 +43,7 @@ from harness.regression.system.sides import Sides
 from harness.regression.system.sustained_load import fit_load
 from harness.regression.system.tally import Violated
 from harness.regression.system_plans import DURATION_NS, PLANS
+from harness.system_kind import kind_for
 
 ROUNDS = (range(12), range(PLANS))
 SHARE_AFTER_REGRESSION = 0.25
@@ -204,7 +204,7 @@ class Stages:
         head = self._head
         if not isinstance(base, Build):
             return
-        is_same_kind = plugin_for(base.bench.first_plan) is plugin_for(head.bench.first_plan)
+        is_same_kind = kind_for(base.bench.first_plan) is kind_for(head.bench.first_plan)
         note = fit_load(scenario, [base], [head]) if is_same_kind else fit_load(scenario, [base, head])
         if note:
             self._note(note)
@@ -359,7 +359,7 @@ class Stages:
 
     @property
     def _budget_s(self) -> float:
-        return self._settings.budget_s or plugin_for(self._head.bench.first_plan).gate_budget_s
+        return self._settings.budget_s or kind_for(self._head.bench.first_plan).gate_budget_s
 
     def _search(self, share: float) -> None:
         settings = self._settings

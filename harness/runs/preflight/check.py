@@ -13,7 +13,6 @@ from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.linearizability.specified.invariants import KeyHistory, first_broken
 from harness.errors import UserError
-from harness.plugins.registry import plugin_for
 from harness.record.rows import RecordedRun
 from harness.record.store import link_latest, new_run_directory
 from harness.runs.preflight import comparison, failed_calls
@@ -22,6 +21,7 @@ from harness.runs.preflight.client import client_places, unmarked_methods
 from harness.runs.preflight.comparison import Step
 from harness.runs.preflight.other_process import check_in_other_process
 from harness.runs.run import record_run
+from harness.system_kind import kind_for
 from harness.systems.loading.from_plan import system_of, system_used
 from harness.systems.loading.hooks import trusted_names
 from harness.workloads.catalogue import find_workload, with_options
@@ -72,7 +72,7 @@ def check_specification(description: Description, plan: Plan, backend: str, stor
 def _with_one_client(description: Description, plan: Plan) -> Plan:
     system = system_of(plan)
     rate = min(RATE, system.max_rate)
-    if trusted_names(system) or plugin_for(plan).checks_printed_lines:
+    if trusted_names(system) or kind_for(plan).checks_printed_lines:
         rate = min(rate, APPLICATION_RATE * len(description.operations))
     uses_final_reads = bool(description.history_invariants)
     load = replace(

@@ -37,6 +37,7 @@ RETRY_NS = 3_000_000_000
 """How long the agents get to make up for a loss. The package's own retries wait for 2.5 s."""
 LEARNED = r"\*\*\* (?P<agent>\d+) logging result for instance (?P<key>\d+): (?P<value>.*)"
 _CHECKS = "harness.consensus.checkers.paxos_package"
+"""A client process loads this file, and must not import the checkers."""
 _LEADER = 0
 _ALONE_PER_ROLE = 3
 _PR_SET_NAME = 15
@@ -222,7 +223,8 @@ if __name__ == "__main__":
     sys.path.pop(0)  # the files in this directory would shadow installed packages
     serve(*sys.argv[1:])
 else:
-    from harness.plugins.contract import EntryPoint
+    from pkgutil import resolve_name
+
     from harness.systems.bundled.tcp_client import TcpClient
     from harness.systems.system import Cluster, Node, Refused, System
 
@@ -298,11 +300,11 @@ else:
 
     def lost_requests(run: object) -> Any:
         """A request that a proposer has received is decided, unless that proposer dies."""
-        return EntryPoint(f"{_CHECKS}:lost_requests")(run)
+        return resolve_name(f"{_CHECKS}:lost_requests")(run)
 
     def lagging_learners(run: object) -> Any:
         """Every learner learns what another has learned."""
-        return EntryPoint(f"{_CHECKS}:lagging_learners")(run)
+        return resolve_name(f"{_CHECKS}:lagging_learners")(run)
 
     def _sends_requests(system: System) -> bool:
         """A plan that names no workload means ``decisions``."""

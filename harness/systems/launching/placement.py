@@ -8,7 +8,7 @@ from collections.abc import Callable
 from msgspec.structs import replace
 
 from harness.errors import UserError
-from harness.plugins.registry import plugin_of
+from harness.system_kind import kind_declared_by
 from harness.systems.image import Image
 from harness.systems.loading.hooks import images_of, services_of
 from harness.systems.service import Service, customized, role_of
@@ -59,7 +59,10 @@ def image_of(system: System, node: Node) -> Image | None:
 
 
 def first_to_start(system: System, cluster: Cluster) -> list[int]:
+    """The numbers of the nodes that the backend starts."""
+    return kind_declared_by(system).first_to_start(system, cluster)
+
+
+def independent_nodes(system: System, cluster: Cluster) -> list[int]:
     """The numbers of the nodes that wait for nothing."""
-    if plugin_of(system).starts_own_nodes:
-        return []
     return [node.number for node in cluster.nodes if not service_of(system, node).depends_on]

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 import msgspec
 
 from harness.own_files import file_of, is_own_file
-from harness.plugins.registry import plugin_for
+from harness.system_kind import kind_for
 from harness.systems.loading.find import load, located
 from harness.systems.planned_load import PlannedLoad
 from harness.systems.system import System, set_planned_load
@@ -17,7 +17,7 @@ from nemesis.tolerance.excluded_faults import ruled_out
 
 def named_system(plan: Plan) -> SystemUsed:
     """Return the system as the user would name it."""
-    return plan.system or SystemUsed(plugin_for(plan).name)
+    return plan.system or SystemUsed(kind_for(plan).name)
 
 
 def system_title(plan: Plan) -> str:

@@ -12,7 +12,7 @@ from typing import Any
 
 from harness.errors import UserError
 from harness.introspection import signature
-from harness.plugins.registry import base_class_of, plugin_of
+from harness.system_kind import base_class_of, kind_declared_by
 from harness.systems.image import Image
 from harness.systems.loading.used_names import all_names
 from harness.systems.service import Service
@@ -158,8 +158,7 @@ def trusted_names(system: System) -> tuple[str, ...]:
 
 def log_files_of(system: System) -> tuple[str, ...]:
     """Patterns for the files whose lines count as printed."""
-    declared = plugin_of(system).log_files
-    return declared(system) if declared else ()
+    return kind_declared_by(system).log_files(system)
 
 
 def own_members(class_: type[System]) -> dict[str, Any]:

@@ -14,7 +14,6 @@ from pathlib import Path
 
 from harness.errors import UserError
 from harness.files import is_shared_directory
-from harness.plugins.registry import plugin_for
 from harness.redaction.credentials import (
     PRIVATE_KEY,
     can_be_secret,
@@ -27,6 +26,7 @@ from harness.redaction.credentials import (
 from harness.redaction.masking import PLACEHOLDER, SHELL_VARIABLE, looks_secret, secrets_of_program, shell_secrets
 from harness.redaction.secret_files import likely_secret_files, secrets_in_files, secrets_in_texts
 from harness.redaction.url_secrets import url_secrets
+from harness.system_kind import kind_for
 from harness.systems.containers.compose.env_file import read_env_file
 from harness.systems.containers.compose.variables import Usage, usage_of, variables_of
 from harness.systems.image import Image
@@ -70,7 +70,7 @@ def secrets_of(plan: Plan, files: Iterable[Path] = ()) -> dict[str, str]:
     ``files``: more files that may hold some, such as those that the run has opened.
     """
     secrets = setting_secrets(plan)
-    if plugin_for(plan).has_system_file:
+    if kind_for(plan).has_system_file:
         for value, name in [*_file_secrets(named_system(plan), files).items(), *(_GIVEN.get() or {}).items()]:
             secrets.setdefault(value, name)
         return _url_parts(named_system(plan)) | secrets
@@ -91,7 +91,7 @@ def _private_values(url: str, used: SystemUsed) -> list[str]:
 
 def setting_secrets(plan: Plan) -> dict[str, str]:
     """The secrets of the shell and of the system's settings. Unlike those in files, they can be set by their names."""
-    if not plugin_for(plan).has_system_file:
+    if not kind_for(plan).has_system_file:
         return shell_secrets()
     return shell_secrets() | system_secrets(named_system(plan))
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 
 from harness.consistency_levels import ISOLATION, LEVELS
-from harness.plugins.registry import base_class_of, plugin_of
+from harness.system_kind import base_class_of, kind_declared_by
 from harness.systems.image import Image
 from harness.systems.loading.hooks import (
     MAX_NODES,
@@ -59,7 +59,7 @@ def invalid_class(class_: type[System], file: Path, similarity: float) -> Iterat
     if not can_start:
         yield f"{subject} does not say how a node starts; add the method command(self, node, cluster)"
     can_connect = class_.connect is not System.connect or "connect_cluster" in own or has_hook(class_, "client_command")
-    if not can_connect and plugin_of(class_).checks_answers:
+    if not can_connect and kind_declared_by(class_).checks_answers:
         yield (
             f"{subject} does not say how a client connects; add the method connect(self, node, cluster), or declare "
             "`learned` if its nodes print what they decide"
@@ -77,13 +77,10 @@ def invalid_members(system: System) -> Iterator[str]:
     if hasattr(own_members(class_).get("model"), "step") and "model" not in referenced_names(class_):
         yield "model has no effect on a system; set it in your Workload class, and set workload to that class"
     yield from _invalid_images(system)
-    if find_mistakes := plugin_of(system).mistakes:
-        yield from find_mistakes(system)
-    else:
-        yield from _log_members_without_log(system)
+    yield from kind_declared_by(system).mistakes(system)
 
 
-def _log_members_without_log(system: System) -> Iterator[str]:
+def log_members_without_log(system: System) -> Iterator[str]:
     """One that the class uses itself is a helper."""
     class_ = type(system)
     unused = own_members(class_).keys() - referenced_names(class_) - set(system.actions)

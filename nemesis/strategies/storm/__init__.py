@@ -24,7 +24,7 @@ is enough, and ``sizes`` and ``fitting`` find the system's limits.
 
 from msgspec.structs import replace
 
-from harness.plugins.registry import plugin_for
+from harness.system_kind import kind_for
 from nemesis.draws import choice, stream
 from nemesis.plan import Plan, Storm, Workload
 from nemesis.strategies import fixed_scenarios
@@ -54,7 +54,7 @@ def varied_load(seed: int, virtual: bool, surges: bool = False) -> Workload:
 
 
 def generate(seed: int, frame: Frame) -> Plan:
-    if not plugin_for(frame.base).chained_faults:
+    if not kind_for(frame.base).chained_faults:
         return replace(fixed_scenarios.generate(seed, frame), strategy="storm")
     plan = fixed_scenarios.without_faults(seed, "storm", frame)
     return replace(plan, storm=Storm(), workload=replace(plan.workload, pinned=plan.workload.clients > 1))

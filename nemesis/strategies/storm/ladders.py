@@ -111,6 +111,6 @@ def _rungs_ns(lowest: int, highest: int) -> tuple[int, ...]:
     return tuple(int(round(length_ns, -6)) for length_ns in lengths_ns)
 
 
-PERIODIC_WORK = Ladder("a snapshot or a new file", _rungs_ns(0, 9), first_stride=3)
-STATE_TRANSFER = Ladder("a state transfer", _rungs_ns(-7, 10), first_stride=2)
+PERIODIC_WORK: Ladder = Ladder("a snapshot or a new file", _rungs_ns(0, 9), first_stride=3)
+STATE_TRANSFER: Ladder = Ladder("a state transfer", _rungs_ns(-7, 10), first_stride=2)
 LADDERS = {ladder.effect: ladder for ladder in (PERIODIC_WORK, STATE_TRANSFER)}

@@ -15,8 +15,8 @@ from nemesis.strategies.storm.scene import Scene
 from nemesis.strategies.storm.script import Script
 from nemesis.strategies.storm.tuning import USUAL_COST
 
-INTRICATE = (Trait.INTRICATE, Trait.MINORITY_DOWN)
-COMPLETE = (Trait.SELF_CONTAINED, *INTRICATE)
+INTRICATE: tuple[Trait, ...] = (Trait.INTRICATE, Trait.MINORITY_DOWN)
+COMPLETE: tuple[Trait, ...] = (Trait.SELF_CONTAINED, *INTRICATE)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -5,10 +5,12 @@ import inspect
 import pytest
 
 from harness import System, UserError
+from harness.consensus.kind import CONSENSUS, CONSENSUS_WITH_CLIENTS
 from harness.consensus.system_mistakes import NEED_CLIENTS
-from harness.plugins.registry import BLACK_BOX, CLIENT_HOOKS, CONSENSUS, CONSENSUS_WITH_CLIENTS, plugin_for
 from harness.runs.scheduling import excluded_kinds
 from harness.runs.system_plan import PlanOptions, plan_for
+from harness.system_kind import CLIENT_HOOKS, kind_for
+from harness.systems.kind import ANY_PROGRAM
 from harness.systems.loading.from_plan import system_of
 from harness.systems.printed_log import LOG_MEMBERS
 from nemesis.plan import MILLISECOND, Pace, SystemUsed, decode_plan, encode_plan
@@ -75,16 +77,16 @@ def test_declaration_that_contradicts_a_client_is_refused(line, base):
 
 def test_helper_may_have_the_name_of_a_member_of_the_log():
     plan = plan_with("def items(self): ...", "def connect(self, node, cluster): return self.items()")
-    assert plugin_for(plan) is BLACK_BOX
+    assert kind_for(plan) is ANY_PROGRAM
 
 
 @pytest.mark.parametrize("base", BASES)
 @pytest.mark.parametrize(
-    ("load", "plugin"), [(SUBMIT, CONSENSUS), (CLIENT, CONSENSUS_WITH_CLIENTS)], ids=["submit", "client"]
+    ("load", "kind"), [(SUBMIT, CONSENSUS), (CLIENT, CONSENSUS_WITH_CLIENTS)], ids=["submit", "client"]
 )
-def test_base_class_does_not_choose_the_checks(base, load, plugin):
+def test_base_class_does_not_choose_the_checks(base, load, kind):
     plan = decode_plan(encode_plan(plan_with(LEARNED, load, base=base)))
-    assert plugin_for(plan) is plugin
+    assert kind_for(plan) is kind
     assert any(fault.episode for fault in plan.faults)
 
 

@@ -37,7 +37,7 @@ Run = Callable[..., Execution]
 
 @pytest.fixture
 def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Run:
-    monkeypatch.setitem(BACKENDS, "toy", BackendEntry("toy", "", f"{Toy.__module__}:Toy", ("system",), True))
+    monkeypatch.setitem(BACKENDS, "toy", BackendEntry("toy", "", lambda: Toy, ("system",), True))
     return lambda **options: execute(PLAN, tmp_path, **{"backend": "toy", "report": False, **options})
 
 

@@ -12,6 +12,6 @@ from harness.backends.virtual.kernel import seccomp
 
 for _family in pkgutil.iter_modules(__path__):
     import_module(f"{__name__}.{_family.name}")  # registers its handlers
-FILTER = seccomp.build_filter(PASSED, ABSENT, CONDITIONS)
+FILTER: bytes = seccomp.build_filter(PASSED, ABSENT, CONDITIONS)
 
 __all__ = ["ABSENT", "FILTER", "HANDLERS", "PASSED", "refuse"]

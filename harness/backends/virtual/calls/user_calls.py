@@ -129,6 +129,6 @@ _BY_NAME: dict[str, Handler] = {
     "chown": lambda thread, path, user, group, *_: _chown_at(thread, AT_CWD, path, user, group, 0),
     "lchown": lambda thread, path, user, group, *_: _chown_at(thread, AT_CWD, path, user, group, AT_NO_FOLLOW),
 }
-HANDLERS = {NUMBERS[name]: handler for name, handler in _BY_NAME.items()}
+HANDLERS: dict[int, Handler] = {NUMBERS[name]: handler for name, handler in _BY_NAME.items()}
 """None of these waits. As when the kernel executes them, they take no virtual time and are not logged."""
-FILTER = seccomp.build_filter(PASSED.difference(_BY_NAME), ABSENT, CONDITIONS)
+FILTER: bytes = seccomp.build_filter(PASSED.difference(_BY_NAME), ABSENT, CONDITIONS)

@@ -28,7 +28,7 @@ UNLOGGED_SUCCESS = object()
 
 # The ``flags`` of ``Description.read`` and ``write`` are those of recv(2) and send(2).
 NO_FLAGS = 0
-DONT_WAIT = int(socket.MSG_DONTWAIT)
+DONT_WAIT: int = int(socket.MSG_DONTWAIT)
 WAIT_FOR_ALL = int(socket.MSG_WAITALL)
 PEEK = int(socket.MSG_PEEK)
 

@@ -40,7 +40,7 @@ from harness.backends.virtual.tracer.simulation import Simulation
 from harness.errors import Disturbed
 from harness.ipc import procfs
 from harness.ipc.syscalls import pidfd_open
-from harness.plugins.registry import PLUGINS
+from harness.system_kind import core_kinds
 
 PRELOADED = (
     "harness.backends.virtual.remote",
@@ -71,9 +71,8 @@ def launch_tracers(requests: socket.socket, packages: list[str], began_s: float)
     A request is three descriptors: for remote calls, for heartbeats, and for the output of ``--trace``.
     """
     set_process_name("torture-launch")
-    for plugin in PLUGINS:
-        for entry_point in plugin.client_code:
-            entry_point.load()
+    for kind in core_kinds():
+        kind.client_code()
     for name in (*PRELOADED, *packages):
         with suppress(Exception):  # the client process will report the import error
             importlib.import_module(name)

@@ -11,7 +11,7 @@ from harness.backends.virtual.kernel.x86_64 import NUMBERS
 from harness.backends.virtual.network.tcp import TcpSocket
 from harness.clients.lost_connections import Fate
 
-FATE_CALL = NUMBERS["security"]
+FATE_CALL: int = NUMBERS["security"]
 SILENCE_NS = 10_000_000
 """A client that keeps a silent connection for this long has waited for a reply. One that says goodbye does not."""
 _syscall = ctypes.PyDLL(None).syscall

@@ -13,7 +13,7 @@ from harness.failures.reproducing.runner import Anchor, Move
 from harness.failures.reproducing.shrinking.amplifiers import is_slow_disk
 from harness.failures.reproducing.shrinking.excerpt import GAP_NS, FailedRun, start_ns
 from harness.failures.reproducing.shrinking.moves import with_fault
-from harness.plugins.registry import plugin_for
+from harness.system_kind import kind_for
 from nemesis.faults import KINDS, Fault, Parameter, Trait, fault_params, has_trait, kinds_with
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.faults.verify import VERIFY, count_faults
@@ -53,8 +53,7 @@ def on_plain_machines(plan: Plan) -> Plan:
 
 def may_add(plan: Plan, kind: str) -> bool:
     """Whether the system claims to tolerate that kind. Otherwise a failure under it would prove nothing."""
-    tolerates = plugin_for(plan).tolerates
-    return tolerates is not None and bool(tolerates(plan, kind))
+    return kind_for(plan).may_add_fault(plan, kind)
 
 
 def with_slow_disks(plan: Plan) -> Plan:

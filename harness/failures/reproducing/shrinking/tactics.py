@@ -34,7 +34,7 @@ from harness.failures.reproducing.shrinking.remover import Remover
 from harness.failures.reproducing.shrinking.rewrites import FEW_FAULTS
 from harness.failures.reproducing.shrinking.scripting.reducer import CallReducer
 from harness.failures.reproducing.shrinking.state import ShrinkState
-from harness.plugins.registry import has_own_steps, plugin_for
+from harness.system_kind import kind_for
 from nemesis.faults.verify import count_faults
 from nemesis.plan import Plan, Workload
 from nemesis.plan.variations import variation
@@ -66,13 +66,12 @@ class BlackBoxTactics:
 
     def variation(self, plan: Plan, number: int) -> Plan:
         varied = variation(plan, number, MILD)
-        adjust = plugin_for(plan).adjust_variation
-        return adjust(varied) if adjust and has_own_steps(plan) else varied
+        own_steps = kind_for(plan).own_steps(plan)
+        return own_steps.adjust_variation(varied) if own_steps else varied
 
     def reduce(self, best: Best) -> None:
-        own_steps = plugin_for(best.plan).reduce
-        if own_steps and has_own_steps(best.plan):
-            own_steps(best)
+        if own_steps := kind_for(best.plan).own_steps(best.plan):
+            own_steps.reduce(best)
             return
         state = ShrinkState(best, deterministic=self.deterministic)
         calls = CallReducer(state)

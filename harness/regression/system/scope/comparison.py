@@ -7,11 +7,11 @@ from typing import Any
 
 import msgspec
 
-from harness.plugins.registry import plugin_for
 from harness.record.log_lines import Logs
 from harness.regression.result import Narrowing
 from harness.regression.system.scope.aspects import Aspect, Evidence, Line
 from harness.runs.opened_files import planned_cluster
+from harness.system_kind import kind_for
 from harness.systems.loading.from_plan import system_of
 from nemesis.plan import Plan
 
@@ -22,8 +22,7 @@ MAX_LINES = 2000
 
 
 def aspects_of(plan: Plan) -> Sequence[Aspect]:
-    aspects: Sequence[Aspect] = plugin_for(plan).service.load().aspects
-    return aspects
+    return kind_for(plan).service().aspects
 
 
 def read_scope(plan: Plan) -> Scope:

@@ -9,11 +9,11 @@ from typing import Any
 
 from harness.consistency_levels import EVENTUAL, ISOLATION, LEVELS, LINEARIZABLE, SEQUENTIAL, SESSION
 from harness.own_files import is_own_file
-from harness.plugins.registry import CLIENT_HOOKS, base_class_of
 from harness.regression.system.scope import aspects, patterns
 from harness.regression.system.scope.aspects import Aspect, Evidence, Loss, names_in
 from harness.regression.system.scope.fingerprint import detailed_fingerprint, fingerprint
 from harness.regression.system.scope.roles import per_role
+from harness.system_kind import CLIENT_HOOKS, base_class_of
 from harness.systems.loading import hooks
 from harness.systems.loading.declared import checker_name, quorums_of
 from harness.systems.settings import Between, OneOf
@@ -233,7 +233,7 @@ WITH_CLIENTS = (
 OPERATIONS = aspects.demands(
     "operations", "the clients no longer offer `{}`", lambda system, _: offers(system), CLIENT_HOOKS
 )
-ASPECTS = (
+ASPECTS: tuple[Aspect, ...] = (
     Aspect("faults", ["excluded_faults"], _faults, _fewer_faults),
     aspects.demands("child_faults", "forked processes no longer get the fault `{}`", _child_faults),
     per_role("quorums", FEWER_SPARE, _spare, ["quorum_sizes"]),

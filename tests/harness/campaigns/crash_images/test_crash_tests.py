@@ -17,13 +17,14 @@ from harness.campaigns.crash_images.backlog import LOG, Backlog
 from harness.campaigns.crash_images.source import source_of
 from harness.campaigns.memory import CampaignMemory
 from harness.campaigns.tasks import unpack
+from harness.consensus.kind import CONSENSUS_WITH_CLIENTS
 from harness.failures.reproducing.runner import runner_for
-from harness.plugins.registry import CONSENSUS_WITH_CLIENTS, plugin_for
 from harness.record.results import read_results
 from harness.runs.checking import render
 from harness.runs.crash_images.plans import plan_for
 from harness.runs.crash_images.taking import Harvest, taking_images
 from harness.stored.plans import load_plan
+from harness.system_kind import kind_for
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND
 from nemesis.strategies.storm.table.cells import State
@@ -207,7 +208,7 @@ def test_failed_image_of_a_service_with_a_printed_log_is_reported(system, tmp_pa
     run = harness.run(file, backend="virtual", strategy="no-faults", duration="1s", rate=40, seed=1, store=tmp_path)
     compaction = replace(COMPACTION, from_ns=COMPACTION.at_ns, scenario="1: compact")
     plan = replace(load_plan(run.directory / "plan.json"), faults=(compaction,), duration_ns=SECOND)
-    assert plugin_for(plan) is CONSENSUS_WITH_CLIENTS
+    assert kind_for(plan) is CONSENSUS_WITH_CLIENTS
     outcomes = (outcome for _, outcome in Campaign(plan, tmp_path, "remove-first").outcomes())
     image = next(outcome.failed_image for outcome in outcomes if outcome.failed_image)
     assert "Lost write" in image.sentence

@@ -1,0 +1,162 @@
+"""A program that prints its log, as a kind of system. Its system file declares ``learned``."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from types import ModuleType
+from typing import Any
+
+from harness.system_kind import OwnSteps, TryOut
+from harness.systems.kind import AnyProgram
+lazy from harness.campaigns.advice import Gaps
+lazy from harness.checkers.case import Case
+lazy from harness.checkers.outages.attribution import Witness
+lazy from harness.consensus import fault_model, instance_grid, pacing, planning, searches, shrinking, system_mistakes
+lazy from harness.consensus.checkers import crashed_agents, leaders, outages, registry, situations
+lazy from harness.consensus.checkers.outage_witness import VoteWitness
+lazy from harness.consensus.clients import submissions
+lazy from harness.consensus.explaining.account import Account
+lazy from harness.consensus.gate import ConsensusService
+lazy from harness.consensus.gate_with_clients import ServiceWithClients
+lazy from harness.consensus.running.procedure import ConsensusProcedure
+lazy from harness.consensus.running.procedure_with_clients import ProcedureWithClients
+lazy from harness.consensus.system import PATTERNS, load_hook
+lazy from harness.consensus.trial import trial_runs
+lazy from harness.failures.explaining.black_box import DisputeAccount
+lazy from harness.failures.explaining.evidence import Evidence
+lazy from harness.failures.explaining.subject import Subject
+lazy from harness.failures.reproducing.runner import Best
+lazy from harness.failures.reproducing.variations import Paced
+lazy from harness.record.availability import Availability
+lazy from harness.record.results import CheckResult, Violation
+lazy from harness.record.terms import Term
+lazy from harness.regression.system.service import Service
+lazy from harness.runs.run import ProcedureClass
+lazy from harness.runs.system_plan import PlanOptions
+lazy from harness.systems.system import Cluster, System
+lazy from nemesis.plan import Pace, Plan
+lazy from nemesis.plan.reproducer import Wait
+lazy from reports.model import RunModel
+lazy from reports.paxos.agreement import Slots
+
+
+class PrintsItsLog(AnyProgram):
+    """What the two kinds below share: the checks read the promises, votes and decisions that the agents print."""
+
+    name = "consensus"
+    children_are_agents = True
+    checks_printed_lines = True
+
+    def mistakes(self, system: System) -> Iterable[str]:
+        return system_mistakes.consensus_mistakes(system)
+
+    def gaps(self, plan: Plan, system: System) -> Gaps:
+        """It can have none of the other optional hooks."""
+        return Gaps(votes=not system.accepted)
+
+    def with_defaults(self, plan: Plan, system: System, clients: int | None, rate: float | None) -> Plan:
+        return planning.with_consensus_defaults(plan, system, clients, rate)
+
+    def with_faults(self, plan: Plan, asked: PlanOptions) -> Plan | None:
+        return planning.with_faults(plan, asked)
+
+    def trial(self) -> TryOut:
+        return trial_runs.try_out
+
+    def tolerates(self, plan: Plan, fault_kind: str) -> bool:
+        return fault_model.tolerates(plan, fault_kind)
+
+    def log_files(self, system: System) -> tuple[str, ...]:
+        return tuple(system.log_files)
+
+    def line_patterns(self, system: System) -> tuple[str, ...]:
+        return tuple(getattr(system, name) for name in PATTERNS)
+
+    def first_to_start(self, system: System, cluster: Cluster) -> list[int]:
+        return []
+
+    def client_code(self) -> Sequence[ModuleType]:
+        return *super().client_code(), system_mistakes, submissions
+
+    def check(self, case: Case) -> Sequence[CheckResult]:
+        return registry.check_consensus(case)
+
+    def terms(self, case: Case) -> Sequence[Term]:
+        return leaders.terms_of(case)
+
+    def counts(self, case: Case) -> Mapping[str, object]:
+        return situations.counts(case)
+
+    def not_tried(self, case: Case, untried: tuple[str, ...], checks: Sequence[CheckResult]) -> tuple[str, ...]:
+        return registry.not_tried(case, untried, checks)
+
+    def why_faults_missed(self, case: Case) -> str:
+        return crashed_agents.why_faults_missed(case)
+
+    def slots(self, model: RunModel) -> Slots | None:
+        return instance_grid.instances(model)
+
+    def own_steps(self, plan: Plan) -> OwnSteps | None:
+        return _NoisyPlanSteps() if searches.has_own_steps(plan) else None
+
+    def disputed_instance(self, violation: Violation) -> str:
+        return registry.disputed_instance(violation)
+
+    def dispute_account(self, subject: Subject, evidence: Evidence) -> DisputeAccount | None:
+        return Account(subject, evidence) if subject.disputed_instance else None
+
+    def recovery_fields(self, base: Plan, number: int, duration_ns: int) -> dict[str, Any]:
+        return planning.recovery_fields(base, number, duration_ns)
+
+
+class LogWithoutClients(PrintsItsLog):
+    """The harness submits values and gets no answers, so the latency and the outages come from the printed lines too."""
+
+    inapplicable_faults = ("members", "memory", "clients")
+    gate_budget_s = 40.0
+    checks_answers = False
+    asks_one_node = False
+
+    def procedure(self) -> ProcedureClass:
+        return ConsensusProcedure
+
+    def starts_client_programs(self, system: System) -> bool:
+        return load_hook(system) == "submit_command"
+
+    def outages(self, case: Case) -> Availability:
+        return outages.measure(case)
+
+    def outage_witness(self, case: Case) -> Witness:
+        return VoteWitness(case)
+
+    def service(self) -> type[Service]:
+        return ConsensusService
+
+    def cost_scenarios(self) -> Mapping[str, dict[str, Any]]:
+        """Most small programs decide one value at a time, so a store's rates would only measure their backlog."""
+        return {"steady load": {"duration": "3s"}, "heavy load": {"duration": "1s", "workload": {"rate": 60.0}}}
+
+
+class LogWithClients(PrintsItsLog):
+    """The file also has a client. Its answers give the latency and the outages, as for any program."""
+
+    gate_budget_s = 30.0
+
+    def procedure(self) -> ProcedureClass:
+        return ProcedureWithClients
+
+    def service(self) -> type[Service]:
+        return ServiceWithClients
+
+
+class _NoisyPlanSteps(OwnSteps):
+    def reduce(self, best: Best) -> None:
+        shrinking.reduce_noisy_plan(best)
+
+    def adjust_variation(self, variation: Plan) -> Plan:
+        return shrinking.with_time_to_fail(variation)
+
+    def at_pace(self, plan: Plan, pace: Pace, waits: Sequence[Wait]) -> Paced:
+        return pacing.at_pace(plan, pace, waits)
+
+
+CONSENSUS = LogWithoutClients()
+CONSENSUS_WITH_CLIENTS = LogWithClients()

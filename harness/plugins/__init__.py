@@ -1,1 +1,0 @@
-"""Plug-ins: everything that differs between the built-in Paxos and black-box systems, behind one interface."""

@@ -1,0 +1,295 @@
+"""A *kind of system*: everything that differs between the built-in Paxos and the programs of users.
+
+Generic code gets the plan's kind from ``kind_for``, and calls its methods. Each kind is a subclass in the file
+``kind.py`` of its own package. Those files and this one import lazily, so finding a kind loads none of its code.
+"""
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from types import ModuleType
+from typing import Any, Protocol
+lazy from pathlib import Path
+
+lazy from harness.api.planning import TaskMaker
+lazy from harness.checkers.case import Case
+lazy from harness.checkers.outages.attribution import Witness
+lazy from harness.consensus.clients import submissions
+lazy from harness.consensus.kind import CONSENSUS, CONSENSUS_WITH_CLIENTS
+lazy from harness.consensus.system import Consensus
+lazy from harness.failures.explaining.black_box import DisputeAccount
+lazy from harness.failures.explaining.evidence import Evidence
+lazy from harness.failures.explaining.explain import Progress
+lazy from harness.failures.explaining.subject import Subject
+lazy from harness.failures.reproducing.runner import Best, Runner
+lazy from harness.failures.reproducing.variations import Paced
+lazy from harness.maelstrom.kind import MAELSTROM
+lazy from harness.paxos.kind import BUILT_IN_PAXOS
+lazy from harness.record.availability import Availability
+lazy from harness.record.explanation import Explanation
+lazy from harness.record.results import CheckResult, Violation
+lazy from harness.record.terms import Term
+lazy from harness.regression.measure import Measured
+lazy from harness.regression.system import costs
+lazy from harness.regression.system.service import Service
+lazy from harness.runs.run import ProcedureClass
+lazy from harness.runs.system_plan import PlanOptions
+lazy from harness.runs.trial_result import Trial
+lazy from harness.systems.kind import ANY_PROGRAM, AnyProgram
+lazy from harness.systems.system import Cluster, System
+lazy from nemesis.plan import Pace, Plan, SystemUsed
+lazy from nemesis.plan.reproducer import Symptom, Wait
+lazy from nemesis.strategy import Strategy
+lazy from paxos_impl.ipc.seq_queue import SeqQueue
+lazy from reports.model import RunModel
+lazy from reports.paxos import agreement
+
+CLIENT_HOOKS = ("connect", "connect_cluster", "client_command")
+
+type Options = dict[str, Any]
+"""The normalized options of the public API that the user has set, by name."""
+
+
+class TryOut(Protocol):
+    def __call__(self, plan: Plan, backend: str, store: Path, limit_s: float, /) -> Trial:
+        """Try the system before its first fault. Raises UserError for a mistake in its file."""
+
+
+class OwnSteps(Protocol):
+    """How to shrink and vary a plan that the usual steps do not fit. Such a plan is not packed either."""
+
+    def reduce(self, best: Best) -> None:
+        """Shrink the plan."""
+
+    def adjust_variation(self, variation: Plan) -> Plan:
+        """Let a variation of a shrunk plan fail as that plan did."""
+
+    def at_pace(self, plan: Plan, pace: Pace, waits: Sequence[Wait]) -> Paced:
+        """Fit a stored plan to the pace that the trial has measured on a later build."""
+
+
+class SystemKind(ABC):
+    """A method that is not abstract has the behaviour of a kind that adds nothing to the generic code."""
+
+    name: str
+    deployments: tuple[str, ...]
+    """The values of ``plan.cluster.deployment`` that its systems use."""
+    inapplicable_faults: tuple[str, ...] = ()
+    """Devices, kinds and variants of fault that its systems cannot have, and that a pass does not list as untried."""
+    weak_reads: tuple[str, ...] = ()
+    """The operations of its own workload that a node may answer without a quorum."""
+    history_model: str | None = None
+    """The model that an exported history names. None means the workload's model."""
+    gate_budget_s = 90.0
+    """The processor time of each job in the gate's search of a user's system, unless ``--budget`` is given."""
+
+    chained_faults = False
+    """Whether faults can depend on how the run unfolds (``until``, ``from_ns``, ``storm``)."""
+    traces_protocol = False
+    """Whether nodes report each protocol step. If so, triggers wait for steps instead of system calls and log lines."""
+    has_simulator = False
+    """Whether deterministic runs happen in memory and start no programs."""
+    has_system_file = False
+    """Whether a ``System`` describes it. Such a system has files, variables and secrets of its own."""
+    checks_answers = True
+    """Whether the verdict rests on the clients' answers, so that a run needs some from the time of its faults."""
+    children_are_agents = False
+    """Whether a fault on a forked process takes away one agent among many, and so leaves a majority."""
+    checks_printed_lines = False
+    """Whether verdicts and latencies come from the logs, which then need exact times and the process of each line."""
+    asks_one_node = False
+    """Whether each operation goes to a single node, so that its failure may say nothing about the others."""
+    has_planted_bugs = False
+    sends_malformed_requests = False
+
+    # Planning.
+
+    @abstractmethod
+    def tasks(self, named: str | SystemUsed, given: Options, backend: str | None, simulated: bool) -> TaskMaker:
+        """Return a function that makes the task (one run) for a seed. ``simulated`` is set for ``torture simulate``."""
+
+    @abstractmethod
+    def with_options(self, plan: Plan, given: Options, note: Callable[[str], None]) -> Plan:
+        """Apply options to a user's plan. Raises UserError for those that do not fit."""
+
+    @abstractmethod
+    def steady_plan(self, named: str | SystemUsed, given: Options) -> Plan:
+        """The system as it is deployed, without faults and without variation by the seed."""
+
+    @abstractmethod
+    def strategies(self) -> Sequence[Strategy]:
+        """The strategies that are meant for its systems."""
+
+    def with_faults(self, plan: Plan, asked: PlanOptions) -> Plan | None:
+        """Generate the plan's faults. None leaves them to a strategy."""
+        return None
+
+    def warnings(self, plan: Plan) -> Iterable[str]:
+        """Likely mistakes in the system's definition."""
+        return ()
+
+    def trial(self) -> TryOut | None:
+        """The function that tries a system and measures its pace before a search. None if it needs no trial."""
+        return None
+
+    def tolerates(self, plan: Plan, fault_kind: str) -> bool:
+        """Whether the system must work correctly under such a fault."""
+        return True
+
+    # Running.
+
+    @abstractmethod
+    def procedure(self) -> ProcedureClass:
+        """The class that starts the system, gives it its load, and waits for its recovery."""
+
+    @abstractmethod
+    def runner(self, backend: str) -> Runner:
+        """What repeats a plan on that backend, to replay or shrink it."""
+
+    def client_code(self) -> Sequence[ModuleType]:
+        """Import the modules that its methods use in a client process.
+
+        Virtual time calls this in advance, because an import would change the run.
+        """
+        return ()
+
+    # Checking.
+
+    @abstractmethod
+    def check(self, case: Case) -> Sequence[CheckResult]:
+        """Run its checkers on a recorded run."""
+
+    @abstractmethod
+    def outage_witness(self, case: Case) -> Witness:
+        """What finds the causes of the run's outages."""
+
+    def outages(self, case: Case) -> Availability | None:
+        """The outages of a run whose history is not empty. None if they follow from the history."""
+        return None
+
+    def terms(self, case: Case) -> Sequence[Term]:
+        """Who led when, for the plots, if the nodes neither trace it nor can be asked."""
+        return ()
+
+    def counts(self, case: Case) -> Mapping[str, object]:
+        """Additional counts for results.json."""
+        return {}
+
+    def not_tried(self, case: Case, untried: tuple[str, ...], checks: Sequence[CheckResult]) -> tuple[str, ...]:
+        """What a pass lists as not tried. ``untried`` are the kinds of fault that the run did not have."""
+        return untried
+
+    def why_faults_missed(self, case: Case) -> str:
+        """A clause that may explain faults without effect, or ""."""
+        return ""
+
+    def excused_calls(self, case: Case) -> frozenset[int]:
+        """The indexes of the calls whose wrong results an injected fault explains."""
+        return frozenset()
+
+    def slots(self, model: RunModel) -> agreement.Slots | None:
+        """The report's grid of learned values. None if no node has learned any."""
+        return agreement.traced_slots(model)
+
+    # Shrinking and explaining.
+
+    def may_add_fault(self, plan: Plan, fault_kind: str) -> bool:
+        """Whether shrinking may bring such a fault into the plan."""
+        return False
+
+    def own_steps(self, plan: Plan) -> OwnSteps | None:
+        """None if the usual steps shrink and vary this plan."""
+        return None
+
+    @abstractmethod
+    def explain(self, plan: Plan, run: Path, symptom: Symptom | None, scratch: Path, progress: Progress) -> Explanation:
+        """Explain a failed run, for ``torture explain``."""
+
+    def disputed_instance(self, violation: Violation) -> str:
+        """The instance whose ballots explain the violation, or ""."""
+        return ""
+
+    def dispute_account(self, subject: Subject, evidence: Evidence) -> DisputeAccount | None:
+        """The account of that instance. None if there is none."""
+        return None
+
+    # The regression gate.
+
+    @abstractmethod
+    def measure(self, plan: Plan) -> Measured:
+        """Run the plan deterministically, and measure it."""
+
+    def service(self) -> type[Service]:
+        """The class with which the gate measures a failover."""
+        return Service
+
+    def cost_scenarios(self) -> Mapping[str, dict[str, Any]]:
+        """The fields of the gate's plans without faults, by name."""
+        return costs.SCENARIOS
+
+    def recovery_fields(self, base: Plan, number: int, duration_ns: int) -> dict[str, Any] | None:
+        """The fields of a plan that measures recovery. None if the gate's usual plans fit its systems."""
+        return None
+
+
+def core_kinds() -> tuple[SystemKind, ...]:
+    """The kinds that are no optional feature."""
+    return BUILT_IN_PAXOS, ANY_PROGRAM, CONSENSUS, CONSENSUS_WITH_CLIENTS
+
+
+def kind_for(plan: Plan) -> SystemKind:
+    if plan.system is None:
+        return BUILT_IN_PAXOS
+    return _program_kind(plan.system.plugin, plan.system.has_clients, plan.cluster.deployment)
+
+
+def kind_for_stored(plan: Mapping[str, Any]) -> SystemKind:
+    """The kind for a plan.json that was read as plain data."""
+    used = plan.get("system")
+    if not used:
+        return BUILT_IN_PAXOS
+    if not isinstance(used, dict):
+        return ANY_PROGRAM
+    cluster = plan.get("cluster")
+    deployment = cluster.get("deployment", "") if isinstance(cluster, dict) else ""
+    return _program_kind(used.get("plugin", ""), used.get("has_clients", False), deployment)
+
+
+def kind_named(system: str | SystemUsed | None) -> SystemKind:
+    """The kind that plans for this system. An empty name means the built-in Paxos."""
+    if not system:
+        return BUILT_IN_PAXOS
+    if isinstance(system, str):
+        return ANY_PROGRAM
+    return _program_kind(system.plugin, system.has_clients)
+
+
+def kind_deployed_as(deployment: str) -> SystemKind:
+    """The most general kind that has this deployment."""
+    return BUILT_IN_PAXOS if deployment in BUILT_IN_PAXOS.deployments else ANY_PROGRAM
+
+
+def kind_declared_by(system: System | type[System]) -> AnyProgram:
+    """The kind that the declarations of a system file choose."""
+    class_ = system if isinstance(system, type) else type(system)
+    base = base_class_of(class_)
+    if base is System and not system.learned:
+        return ANY_PROGRAM
+    has_client = any(getattr(class_, hook) is not getattr(base, hook) for hook in CLIENT_HOOKS)
+    return CONSENSUS_WITH_CLIENTS if has_client else CONSENSUS
+
+
+def own_load_named(workload: str) -> Callable[[SeqQueue, bytes, Cluster, str], None] | None:
+    """The main function of the load process, if a procedure has asked for its kind's name instead of a workload."""
+    return submissions.run_submissions if workload == CONSENSUS.name else None
+
+
+def base_class_of(system: System | type[System]) -> type:
+    """The last class of the harness from which that system derives."""
+    class_ = system if isinstance(system, type) else type(system)
+    return Consensus if issubclass(class_, Consensus) else System
+
+
+def _program_kind(recorded_name: str, has_clients: bool, deployment: str = "") -> AnyProgram:
+    if recorded_name:
+        return CONSENSUS_WITH_CLIENTS if has_clients else CONSENSUS
+    return MAELSTROM if deployment == "maelstrom" else ANY_PROGRAM

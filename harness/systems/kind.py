@@ -1,0 +1,119 @@
+"""Any program that a ``System`` describes, as a kind of system."""
+
+from collections.abc import Callable, Iterable, Sequence
+from types import ModuleType
+lazy from pathlib import Path
+
+from harness.system_kind import Options, SystemKind
+lazy from harness.api import planning
+lazy from harness.campaigns import advice
+lazy from harness.checkers import registry
+lazy from harness.checkers.case import Case
+lazy from harness.checkers.outages.attribution import Witness
+lazy from harness.checkers.outages.black_box import BlackBoxWitness
+lazy from harness.failures.explaining import black_box
+lazy from harness.failures.explaining.explain import Progress
+lazy from harness.failures.reproducing.recorded_runner import RecordedRunner
+lazy from harness.failures.reproducing.runner import Runner
+lazy from harness.record.explanation import Explanation
+lazy from harness.record.results import CheckResult
+lazy from harness.regression.measure import Measured, measure_recorded
+lazy from harness.runs.black_box import BlackBoxProcedure
+lazy from harness.runs.run import ProcedureClass
+lazy from harness.systems.launching import placement
+lazy from harness.systems.loading import from_plan
+lazy from harness.systems.system import Cluster, System
+lazy from harness.systems.validation import member_checks
+lazy from nemesis.plan import Plan, SystemUsed
+lazy from nemesis.plan.reproducer import Symptom
+lazy from nemesis.strategies import catalogue
+lazy from nemesis.strategy import Strategy
+
+
+class AnyProgram(SystemKind):
+    """A black box, which is judged by what its clients see. The other kinds of program derive from it."""
+
+    name = "black-box"
+    deployments: tuple[str, ...] = ("system",)
+    inapplicable_faults: tuple[str, ...] = ("members", "memory")
+    chained_faults = True
+    has_system_file = True
+    asks_one_node = True
+
+    def tasks(
+        self, named: str | SystemUsed, given: Options, backend: str | None, simulated: bool
+    ) -> planning.TaskMaker:
+        return planning.black_box_tasks(named, given, backend, simulated)
+
+    def with_options(self, plan: Plan, given: Options, note: Callable[[str], None]) -> Plan:
+        return planning.check_black_box_options(plan, given, note)
+
+    def steady_plan(self, named: str | SystemUsed, given: Options) -> Plan:
+        return planning.steady_black_box_plan(named, given)
+
+    def strategies(self) -> Sequence[Strategy]:
+        return catalogue.FOR_ANY_SYSTEM
+
+    def warnings(self, plan: Plan) -> Iterable[str]:
+        return from_plan.likely_mistakes(plan)
+
+    def tolerates(self, plan: Plan, fault_kind: str) -> bool:
+        return from_plan.tolerates(plan, fault_kind)
+
+    def procedure(self) -> ProcedureClass:
+        return BlackBoxProcedure
+
+    def runner(self, backend: str) -> Runner:
+        return RecordedRunner(backend)
+
+    def client_code(self) -> Sequence[ModuleType]:
+        return (member_checks,)
+
+    def check(self, case: Case) -> Sequence[CheckResult]:
+        return registry.check_black_box(case)
+
+    def outage_witness(self, case: Case) -> Witness:
+        return BlackBoxWitness(case)
+
+    def may_add_fault(self, plan: Plan, fault_kind: str) -> bool:
+        """A failure under a fault that the system does not claim to tolerate would prove nothing."""
+        return self.tolerates(plan, fault_kind)
+
+    def explain(self, plan: Plan, run: Path, symptom: Symptom | None, scratch: Path, progress: Progress) -> Explanation:
+        return black_box.explain_black_box(plan, run, symptom, scratch, progress)
+
+    def measure(self, plan: Plan) -> Measured:
+        return measure_recorded(plan)
+
+    # Only a kind with a system file has the following.
+
+    def mistakes(self, system: System) -> Iterable[str]:
+        """What is wrong with the members that describe what the program prints."""
+        return member_checks.log_members_without_log(system)
+
+    def gaps(self, plan: Plan, system: System) -> advice.Gaps:
+        """The optional hooks and settings that the file lacks."""
+        return advice.gaps_of_server(plan, system)
+
+    def with_defaults(self, plan: Plan, system: System, clients: int | None, rate: float | None) -> Plan:
+        """Change the plan without faults that every ``System`` gets."""
+        return plan
+
+    def log_files(self, system: System) -> tuple[str, ...]:
+        """Patterns for the files whose lines count as printed."""
+        return ()
+
+    def line_patterns(self, system: System) -> tuple[str, ...]:
+        """The regular expressions that its own checks look for in the logs."""
+        return ()
+
+    def first_to_start(self, system: System, cluster: Cluster) -> list[int]:
+        """The numbers of the nodes that the backend starts. The procedure starts the others."""
+        return placement.independent_nodes(system, cluster)
+
+    def starts_client_programs(self, system: System) -> bool:
+        """Whether its load starts programs of the user, although the file has no ``client_command``."""
+        return False
+
+
+ANY_PROGRAM = AnyProgram()
