@@ -239,9 +239,10 @@ class Torture:
 
 def _explain(run: Path) -> None:
     from harness.api.explaining import try_to_explain
+    from harness.api.listener import Listener
     from harness.runs.checking import render
 
-    if try_to_explain(run, EXPLAIN_S):
+    if try_to_explain(run, EXPLAIN_S, Listener()):
         render(run, pictures=False)
 
 

@@ -14,6 +14,7 @@ from harness.campaigns.views import MAX_REPORTS, renew_pages_above
 from harness.errors import UserError
 from harness.failures.explaining.explain import explain_run
 from harness.failures.reproducing.backend_choice import deterministic_backend
+from harness.failures.reproducing.other_failures import rerunning
 from harness.findings.finding import kept_for
 from harness.record.explanation import Explanation, run_to_explain
 from harness.record.results import SHRUNK_PLAN, SHRUNK_RUN, read_results
@@ -57,7 +58,8 @@ def explain_target(target: PathLike, store: Path, listener: Listener) -> tuple[P
         original = run.parent if run.name == SHRUNK_RUN else run
         is_writable = os.access(run, os.W_OK)
         scratch = run if is_writable else Path(tempfile.gettempdir())
-        explanation = explain_run(plan, run, kept_for(original), scratch, listener.busy)
+        with rerunning(run, listener.warning):
+            explanation = explain_run(plan, run, kept_for(original), scratch, listener.busy)
     if is_writable:
         listener.busy("writing the report")
         _renew_reports(run, original, listener)
@@ -73,7 +75,7 @@ def _draw_story(run: Path, listener: Listener) -> None:
         listener.warning(warning)
 
 
-def try_to_explain(run: Path, limit_s: float) -> Explanation | None:
+def try_to_explain(run: Path, limit_s: float, listener: Listener) -> Explanation | None:
     """Explain a run on the side, if that very run can be shown within the time. Its report is not rewritten.
 
     An error gives None too: it must not replace the caller's result, and `torture explain` reports it.
@@ -81,7 +83,11 @@ def try_to_explain(run: Path, limit_s: float) -> Explanation | None:
     ends_s = time.monotonic() + limit_s
     with suppress(Exception, OutOfTime):
         if limit_s > 0 and is_explicable(read_results(run)):
-            with TemporaryDirectory(run, ".explaining-") as scratch, deadline(lambda: ends_s - time.monotonic()):
+            with (
+                rerunning(run, listener.warning),
+                TemporaryDirectory(run, ".explaining-") as scratch,
+                deadline(lambda: ends_s - time.monotonic()),
+            ):
                 return call_within_deadline(_explain_quietly, run, scratch)
     return None
 
@@ -92,7 +98,7 @@ def explain_traced_run(result: RunResult, listener: Listener) -> None:
     if results.interrupted or not (is_traced(results) and is_explicable(results)):
         return
     listener.busy("explaining the failure")
-    if try_to_explain(Path(result.directory), TRACED_RUN_S):
+    if try_to_explain(Path(result.directory), TRACED_RUN_S, listener):
         for warning in render(Path(result.directory), pictures=False):
             listener.warning(warning)
 
@@ -106,7 +112,7 @@ def explain_late_findings(campaign: CampaignResult, listener: Listener) -> None:
             listener.busy("explaining the findings")
             run = run_to_explain(original)
             with interruptible():
-                explanation = try_to_explain(run, ends_s - time.monotonic())
+                explanation = try_to_explain(run, ends_s - time.monotonic(), listener)
             if explanation is not None:
                 _renew_reports(run, original, listener)
     except KeyboardInterrupt:

@@ -8,7 +8,9 @@ from harness.api.listener import Listener
 from harness.campaigns.clock import CampaignClock
 from harness.errors import UserError
 from harness.failures.reproducing.backend_choice import named_backend
+from harness.failures.reproducing.other_failures import keeping_other_failures
 from harness.failures.reproducing.runner import Runner
+from harness.runs.failure_inbox import FailedRun
 from harness.runs.opened_files import planned_cluster
 from harness.runs.system_plan import PlanOptions, plan_for
 from harness.runs.trial_result import Trial
@@ -27,6 +29,8 @@ class Preparation(NamedTuple):
     trial: Trial = Trial()
     notes: tuple[str, ...] = ()
     """They say what is not tested, so the result repeats them."""
+    failed_runs: tuple[FailedRun, ...] = ()
+    """The runs of the trial or the preflight that broke a rule. The caller must report them."""
 
 
 def prepare(
@@ -34,17 +38,19 @@ def prepare(
 ) -> Preparation:
     """``plan`` is the first that would run. Raises UserError for a mistake in the system file or the specification."""
     backend = named_backend(plan, backend)
-    notes = _preflight(plan, backend, store, listener) if kind_for(plan).checks_answers else ()
-    if kind_for(plan).trial() is None:
-        return Preparation(notes=notes)
-    return Preparation(_trial(plan, backend, store, listener, clock or CampaignClock(None)), notes)
+    with keeping_other_failures(store, listener.warning) as inbox:  # for an error or an interrupt
+        notes = _preflight(plan, backend, store, listener) if kind_for(plan).checks_answers else ()
+        trial = Trial()
+        if kind_for(plan).trial() is not None:
+            trial = _trial(plan, backend, store, listener, clock or CampaignClock(None))
+        return Preparation(trial, notes, tuple(inbox.take()))
 
 
 def prepare_to_retest(stored: Plan, runner: Runner, store: Path, listener: Listener) -> Pace | None:
     """Try the plan's system as a search would, and return its pace if that was measured.
 
     Raises UserError for a mistake, unless the plan fails: its bug may be what has stopped the trial. For the same
-    reason, a specification is not tried.
+    reason, a specification is not tried. Failed runs go to the caller's inbox.
     """
     if kind_for(stored).own_steps(stored) is None:
         return None

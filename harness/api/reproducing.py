@@ -23,6 +23,7 @@ from harness.campaigns.views import renew_pages_above
 from harness.errors import HarnessFault, UserError
 from harness.failures.reproducing.backend_choice import named_backend, search_backend
 from harness.failures.reproducing.ongoing import ongoing_runs
+from harness.failures.reproducing.other_failures import keeping_other_failures, rerunning, store_near
 from harness.failures.reproducing.pinning.start import on_one_build
 from harness.failures.reproducing.plan_size import size_of, unit_of
 from harness.failures.reproducing.recorded_runner import RecordedRunner
@@ -46,6 +47,7 @@ from harness.record.results import SHRUNK_RUN, Verdict, read_results
 from harness.record.store import ensure_writable, find_run, read_environment
 from harness.runs.bundle_file import is_bundle
 from harness.runs.checking import render
+from harness.runs.failure_inbox import symptoms_of
 from harness.runs.plan_file import plan_path
 from harness.temporary import TemporaryDirectory
 from harness.text.times import planned_span
@@ -53,6 +55,7 @@ from harness.workers.deadline import OutOfTime, deadline, seconds_left
 from harness.workers.interrupt import interruptible, note_interrupt
 from harness.workers.pool import WorkerDied, call_within_deadline
 from nemesis.plan import Plan, members
+from nemesis.plan.reproducer import Symptom
 from reports.wording import count
 
 SHRINK_S = 120.0
@@ -186,9 +189,10 @@ def shrink(
             if result.stopped != INTERRUPTED:
                 if explain and result.run:
                     listener.busy("explaining the result")
-                    try_to_explain(Path(result.run), EXPLAIN_S if time_limit is None else seconds_left())
+                    try_to_explain(Path(result.run), EXPLAIN_S if time_limit is None else seconds_left(), listener)
                 if _is_virtual(runner) and confirm != 0:
-                    result = _confirm(result, confirm or CONFIRM_RUNS, directory / SHRUNK_RUN, listener)
+                    with rerunning(Path(result.run), listener.warning) if result.run else nullcontext():
+                        result = _confirm(result, confirm or CONFIRM_RUNS, directory / SHRUNK_RUN, listener)
                 _write_reports(result, directory, run, listener, pictures=clock.reports_left_s() > PICTURES_S)
                 return result
         except KeyboardInterrupt:
@@ -244,7 +248,11 @@ def _search(
         write_shrunk_plan(smaller, directory)
         listener.step(f"{runs:4} runs: {_faults(smaller)}{_length(smaller)}")
 
-    with TemporaryDirectory(directory, ".shrinking-") as scratch, on_one_build(runner, plan, scratch):
+    with (
+        keeping_other_failures(store_near(directory), listener.warning) as inbox,
+        TemporaryDirectory(directory, ".shrinking-") as scratch,
+        on_one_build(runner, plan, scratch),
+    ):
         resumed = call_within_deadline(checkpoint.resume, scratch) if checkpoint.exists() else None
         best, start = resumed or (plan, _recorded(run, runner, other_backend))
         if resumed:
@@ -268,7 +276,15 @@ def _search(
             result = shrinker.result(INTERRUPTED)
         if result.rule is None:
             return result
+        reported = [*_recorded_symptoms(run), *(failure.symptom for failure in shrinker.last.failures)]
+        inbox.discard(lambda other: other.only_reproduces(reported))
         return _save(replace(result, faults_before=faults_before), shrinker.last, directory)
+
+
+def _recorded_symptoms(run: Path | None) -> list[Symptom]:
+    if run is None or not (run / "results.json").is_file():
+        return []
+    return symptoms_of(run, read_results(run))
 
 
 def _faults(plan: Plan) -> str:

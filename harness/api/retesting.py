@@ -24,19 +24,24 @@ from harness.errors import UserError
 from harness.failures.reproducing.backend_choice import deterministic_backend, named_backend
 from harness.failures.reproducing.causes import SHORT_PLAN, signature_of
 from harness.failures.reproducing.failing_steps import missed_by_failing_run, waits_of_failing_run
+from harness.failures.reproducing.other_failures import keep_failed_run, keeping_other_failures, other_failure_in_words
 from harness.failures.reproducing.passed_retests import note_retest
 from harness.failures.reproducing.pinning.start import on_one_build
+from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.retest import MAX_IN_MEMORY_RUNS, MAX_RUNS, PlanRetest, Retest, RetestResult
 from harness.failures.reproducing.runner import Attempt, Runner, runner_for
 from harness.failures.reproducing.shrinking.shrinker import must_be_runnable
 from harness.failures.reproducing.trials import Trials
 from harness.findings import known as known_file
 from harness.findings.finding import kept_for, other_plans_of
-from harness.findings.symptoms import title
-from harness.record.results import SHRUNK_PLAN
+from harness.findings.signature import Signature
+from harness.findings.symptoms import is_same, title
+from harness.record.archives import extracted
+from harness.record.results import SHRUNK_PLAN, Verdict, read_results, worst
 from harness.record.store import ensure_writable, find_run, new_run_directory
 from harness.runs.bundle_file import SUFFIX
 from harness.runs.checking import render
+from harness.runs.failure_inbox import FailedRun, expecting
 from harness.runs.plan_file import plan_path
 from harness.runs.stored_code import admit_plan
 from harness.stored.plans import load_plan
@@ -45,6 +50,7 @@ from harness.trust import reading
 from harness.workers.interrupt import interruptible
 from nemesis.faults.verify import count_faults
 from nemesis.plan import Plan
+from nemesis.plan.reproducer import Symptom
 
 
 def retest(
@@ -79,12 +85,15 @@ def retest(
     results = []
     current = None
     paces = {}
+    failed_trials = {}
     with interruptible(), TemporaryDirectory(Path(store), ".retesting-") as scratch, suppress(KeyboardInterrupt):
         for subject in subjects:
             plan = subject.plan
             runner = runner_for(_backend(plan, backend))
             if (system_key := (msgspec.json.encode(plan.system), runner.backend)) not in paces:
-                paces[system_key] = prepare_to_retest(plan, runner, Path(store), listener)
+                with keeping_other_failures(Path(store), listener.warning) as inbox:
+                    paces[system_key] = prepare_to_retest(plan, runner, Path(store), listener)
+                    failed_trials[system_key] = inbox.take()
             tried = runner.guarded_attempt(plan, None)
             if tried is not None:
                 must_be_runnable(tried.rule, tried.sentence)
@@ -105,10 +114,16 @@ def retest(
             )
             report = RetestReport(listener, current, runner.backend, max_runs, on_cluster=cluster is not None)
             with (
+                keeping_other_failures(Path(store), listener.warning) as inbox,
+                expecting(current.is_the_bug),
+                expecting(partial(_may_be_known, signatures)),
                 on_one_build(runner, plan, scratch),
                 Trials(runner, tactics, jobs or default_jobs(runner, cluster), scratch, cluster) as trials,
             ):
                 results.append(current.run(trials, tactics, max_runs, report.progress))
+                inbox.discard(partial(_is_kept_for, results[-1]))
+            for failed in failed_trials[system_key]:
+                _add_failed_trial(current, failed, runner, Path(store), scratch)
             note_retest(Path(store), results[-1], plan, changes.files)
             current = None
     if len(results) == len(subjects):
@@ -119,6 +134,32 @@ def retest(
         PlanRetest(str(one.path), sentence="Interrupted before its retest.") for one in subjects[len(results) :]
     ]
     raise Interrupted(RetestResult(tuple(results)))
+
+
+def _may_be_known(signatures: Sequence[Signature], symptom: Symptom) -> bool:
+    """The retest itself compares the cause too, and reports the failure if that differs."""
+    return any(is_same(known, symptom, wildcards=True) for one in signatures for known in one.symptoms)
+
+
+def _is_kept_for(result: PlanRetest, failed: FailedRun) -> bool:
+    return bool(result.run) and load_plan(Path(result.run, "plan.json")) == failed.plan
+
+
+def _add_failed_trial(retest: Retest, failed: FailedRun, runner: Runner, store: Path, scratch: Path) -> None:
+    """A failed run of the trial keeps the retest from a PASS, unless it is a known finding."""
+    assert isinstance(runner, RecordedRunner)
+    result = retest.result
+    record = Path(extracted(failed.archive, scratch))
+    attempt = runner.read(read_results(record), record)
+    failures = [failure for failure in attempt.failures if not retest.is_known(failed.plan, attempt, failure)]
+    are_the_bug = [retest.is_the_bug(failure.symptom) for failure in failures]
+    if (failed.is_certain and not failures) or (result.verdict is Verdict.FAIL and all(are_the_bug)):
+        return
+    directory = keep_failed_run(failed, store)
+    result.verdict = worst([result.verdict, Verdict.FAIL if any(are_the_bug) else Verdict.INCONCLUSIVE])
+    result.would_pass = False
+    result.sentence += f" But in the trial, {other_failure_in_words(failed, directory)}."
+    result.run = result.run or str(directory)
 
 
 class _PrintingSteps(Listener):

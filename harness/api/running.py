@@ -23,12 +23,15 @@ from harness.campaigns.tasks import Task
 from harness.campaigns.views import write_final_reports
 from harness.errors import UserError
 from harness.failures.reproducing.backend_choice import deterministic_backend, named_backend
+from harness.failures.reproducing.other_failures import keep_failed_run, keeping_other_failures
 from harness.failures.reproducing.reruns import find_causes
 from harness.failures.reproducing.runner import HANG_S, Runner, runner_for
 from harness.findings.finding import Finding
 from harness.findings.known import Known, broad_entry_warnings, read_known
+from harness.record.store import link_latest
 from harness.runs.checking import index_store, render
 from harness.runs.execute import execute
+from harness.runs.failure_inbox import FailedRun, forward, reported_by_caller, symptoms_of
 from harness.runs.result import RunResult
 from harness.runs.run import with_time_to_settle
 from harness.system_kind import kind_for
@@ -113,13 +116,14 @@ def run(
     make_task = task_maker(start.system, given, listener, backend=backend, campaign=not single)
     if single:
         task = make_task(given.get("seed"))
-        trial, notes = _prepare(task.make_plan(), given, backend, Path(store), listener, clock)
+        preparation = _prepare(task.make_plan(), given, backend, Path(store), listener, clock)
+        trial = preparation.trial
         fitted = dict(trial.options)
         if trial.lifetime_ns and given.keys().isdisjoint(("duration_ns", "faults")):  # later faults would hit nothing
             fitted["duration_ns"] = trial.lifetime_ns
         if fitted:
             task = task_maker(start.system, given | fitted, listener, backend=backend)(task.seed)
-        return _single(task, backend, Path(store), listener, notes)
+        return _single(task, backend, Path(store), listener, preparation)
     seed = given["seed"] if "seed" in given else make_task(None).seed
     chosen = named_backend(make_task(seed).make_plan(), backend)
     return campaign(
@@ -217,21 +221,57 @@ def _prepare(
     return Preparation() if "plan" in given else prepare(plan, backend, store, listener, clock)
 
 
-def _single(
-    task: Task, backend: str | None, store: Path, listener: Listener, preflight_notes: Sequence[str] = ()
+def _single(task: Task, backend: str | None, store: Path, listener: Listener, preparation: Preparation) -> RunResult:
+    """If the task's run does not fail, but one of the preparation has, that one is the result."""
+    with keeping_other_failures(store, listener.warning) as inbox:
+        forward(preparation.failed_runs)
+        result = _run_and_find_causes(task, backend, store, listener, preparation.notes)
+        is_interrupted = result.results.interrupted
+        if earlier := _worse_than(result, preparation.failed_runs):
+            listener.warning(
+                f"the plan's own run is {result.verdict} (see {result.directory}), but the verdict is that of a run before it"
+            )
+            result = _as_latest_result(earlier, store, listener)
+        reported = symptoms_of(result.directory, result.results)
+        inbox.discard(lambda other: other == earlier or other.only_reproduces(reported))
+    if is_interrupted:
+        raise Interrupted(result)
+    return result
+
+
+def _worse_than(result: RunResult, runs: Sequence[FailedRun]) -> FailedRun | None:
+    certain = next((run for run in runs if run.is_certain), None)
+    if result.verdict == "FAIL":
+        return None
+    if certain is None and runs and result.verdict == "PASS":
+        return runs[0]
+    return certain
+
+
+def _as_latest_result(run: FailedRun, store: Path, listener: Listener) -> RunResult:
+    directory = keep_failed_run(run, store)
+    link_latest(store, directory)
+    for warning in index_store(store):
+        listener.warning(warning)
+    return RunResult(directory)
+
+
+def _run_and_find_causes(
+    task: Task, backend: str | None, store: Path, listener: Listener, preflight_notes: Sequence[str]
 ) -> RunResult:
     plan = task.make_plan()
     backend = named_backend(plan, backend)
     warn_of_limits(plan, backend, listener)
     listener.run_started(plan)
-    done = execute(
-        plan,
-        store,
-        backend=backend,
-        adaptive=task.generated,
-        progress=listener.run_progress,
-        recorded=listener.run_recorded,
-    )
+    with reported_by_caller():
+        done = execute(
+            plan,
+            store,
+            backend=backend,
+            adaptive=task.generated,
+            progress=listener.run_progress,
+            recorded=listener.run_recorded,
+        )
     for warning in (*preflight_notes, *done.results.environment.get("runtime_notes", ()), *done.warnings):
         listener.warning(warning)
     results = done.results
@@ -241,10 +281,7 @@ def _single(
         for warning in render(done.directory):
             if warning not in done.warnings:
                 listener.warning(warning)
-    result = RunResult(done.directory, results)
-    if done.results.interrupted:
-        raise Interrupted(result)
-    return result
+    return RunResult(done.directory, results)
 
 
 def campaign(
@@ -272,7 +309,7 @@ def campaign(
     system = named_system(first)
     _bind_memory_to_system(start, Path(system.name).name)
     warn_of_limits(first, backend, listener)  # this imports the backend, which the trial's process then inherits
-    trial, preflight_notes = preparation or _prepare(first, start.given, backend, store, listener, clock)
+    trial, preflight_notes, failed_runs = preparation or _prepare(first, start.given, backend, store, listener, clock)
     if trial.options:
         fitted = start.given | trial.options | {"progress": start.memory.search.explored.progress}
         make_task = task_maker(start.system, fitted, listener, backend=backend, campaign=True)
@@ -283,8 +320,6 @@ def campaign(
         listener.campaign_progress(state)
 
     def next_task(own_seed: int) -> Task:
-        if trial.failed and own_seed == seed:
-            return Task(first.strategy, seed, plan=trial.failed)
         return replace(make_task(own_seed), starts_short=runs is None or runs >= MANY_RUNS)
 
     with interruptible():
@@ -304,6 +339,7 @@ def campaign(
             cluster=cluster,
             observer=_Observer(listener),
             fixed_settings=list(parse_settings(start.given.get("settings", ()))),
+            failed_runs=failed_runs,
             **campaign_options,
         )
         for note in preflight_notes:

@@ -25,7 +25,6 @@ from harness.campaigns.ledger import Ledger
 from harness.campaigns.memory import CampaignMemory
 from harness.campaigns.retester import Retester, on_todays_system, without_drawn_settings
 from harness.campaigns.shrink_budget import ShrinkBudget
-from harness.campaigns.sightings import Sightings
 from harness.campaigns.store import CampaignStore
 from harness.campaigns.tally import CampaignResult, CampaignState
 from harness.campaigns.tasks import Task
@@ -40,6 +39,7 @@ from harness.findings.known import Known
 from harness.findings.signature import Signature
 from harness.ipc import processor_time
 from harness.record.results import Results
+from harness.runs.failure_inbox import FailedRun, open_inbox
 from harness.temporary import temporary_directories_below
 from harness.workers.deadline import OutOfTime, deadline
 from harness.workers.interrupt import deferred_interrupts
@@ -86,6 +86,7 @@ def run_campaign(
     observer: Observer | None = None,
     fixed_settings: Sequence[str] = (),
     explain: bool = False,
+    failed_runs: Sequence[FailedRun] = (),
 ) -> CampaignResult:
     """Run tasks until they end, ``seconds`` have passed or the user interrupts.
 
@@ -95,6 +96,7 @@ def run_campaign(
     * ``fail_fast``: start no run after the first new finding.
     * ``shrink_s``: the longest time for which a finding is shrunk; by default that depends on how slow the system is.
     * ``explain``: collect the evidence for the cause of each new finding.
+    * ``failed_runs``: those of the system's preparation. They are the first findings.
     * ``memory``: what earlier campaigns have learned. ``fixed_settings``: the names of the user's settings.
     * ``earlier``: the campaign whose findings this one inherits. They are retested on ``cluster``, if that is given.
 
@@ -111,15 +113,18 @@ def run_campaign(
         deadline(clock.work_left_s),
         temporary_directories_below(kept.scratch),
         on_one_build(runner, today, kept.scratch) as pins,
+        open_inbox() as inbox,
     ):
         budget = ShrinkBudget(jobs, clock.limit_s, shrink_s)
         triage = Triage(known, runner, kept, memory, budget)
         state = CampaignState(runner.coverage_points, clock)
         ledger = _open_ledger(system, runner, state, kept, memory, triage, today, earlier)
         ledger.pins = pins
+        ledger.inbox = inbox
         campaign = _Campaign(ledger, observer or Observer(), jobs, make_executor, explain=explain)
         with campaign.ending_on_error():
             kept.become_latest()
+            campaign.add_first(failed_runs)
             if earlier is not None:
                 campaign.retest(earlier, known, today, cluster)
             campaign.search(tasks, hang_s, progress, repeat_all=repeat_all, fail_fast=fail_fast)
@@ -163,11 +168,15 @@ class _Campaign:
         except (HarnessFault, UserError) as error:
             self.error = error
 
+    def add_first(self, failed_runs: Sequence[FailedRun]) -> None:
+        if failed_runs:
+            self._ledger.add_failed_runs(failed_runs)
+            self._ledger.commit()
+
     def retest(self, earlier: EarlierCampaign, known: Sequence[Known], today: Plan, cluster: str | None) -> None:
         ledger = self._ledger
         _announce_changes(ledger, earlier.build, self._observer)
         stores = [campaign.absolute().parent.parent for campaign in (ledger.store.directory, earlier.directory)]
-        sightings = Sightings(ledger.triage.grouping.symptoms())
         retester = Retester(
             ledger.runner,
             self._jobs,
@@ -176,12 +185,9 @@ class _Campaign:
             today,
             self._observer.retesting,
             stores,
-            sightings.note,
         )
-        try:
-            _retest_inherited(ledger, retester, known, self._observer)
-        finally:
-            ledger.add_sightings(sightings.rows)
+        _retest_inherited(ledger, retester, known, self._observer)
+        ledger.add_delivered()
 
     def search(
         self, tasks: Iterator[Task], hang_s: float, progress: Progress | None, *, repeat_all: bool, fail_fast: bool
@@ -196,11 +202,14 @@ class _Campaign:
 
     def conclude(self) -> CampaignResult:
         """Explain the findings, unless the campaign has ended early, and commit the result."""
-        result = self._ledger.result(interrupted=self._interrupted, trouble=str(self.error or ""))
+        self._ledger.add_delivered()
+        result = self._result()
         if not self._interrupted:
             _explain_first_failure(self._ledger.runner, result, self._observer)
             if self._explainer is not None and self.error is None:
                 self._explainer.explain_rest(result.findings, self._make_executor, self._jobs, self._observer.step)
+        if self._ledger.add_delivered():
+            result = replace(self._result(), findings_processor_s=result.findings_processor_s)
         explaining_s = self._explainer.processor_s if self._explainer else 0
         result.findings_processor_s = round(
             result.findings_processor_s + self._ledger.triage.processor_s + explaining_s, 3
@@ -211,6 +220,9 @@ class _Campaign:
         except KeyboardInterrupt:
             result.interrupted = True
         return result
+
+    def _result(self) -> CampaignResult:
+        return self._ledger.result(interrupted=self._interrupted, trouble=str(self.error or ""))
 
     def raise_error_unless_failed(self, result: CampaignResult) -> None:
         if self.error is None or result.failures:

@@ -14,14 +14,15 @@ from harness.failures.reproducing.pinning.guard import pinned_attempt
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import Attempt, Runner
 from harness.ipc import processor_time
+from harness.record.archives import archived, extracted
 from harness.record.explanation import Explanation
+from harness.runs.failure_inbox import FailedRun, collected_if_remote, reproducing
 from harness.stored.plans import load_plan
 from harness.system_kind import kind_for
 from harness.temporary import PREFIX, TemporaryDirectory
 from harness.workers.deadline import OutOfTime, deadline_in
 from harness.workers.own_process import call_in_own_process
 from harness.workers.pool import call_within_deadline
-from harness.workers.transfer import archived, extracted
 from nemesis.plan.reproducer import Symptom
 
 
@@ -40,6 +41,8 @@ class ExplainOutcome(msgspec.Struct, frozen=True):
     """An archive of what a distant worker has added to the run's data/."""
     processor_s: float = 0.0
     wall_s: float = 0.0
+    failed_runs: tuple[FailedRun, ...] = ()
+    """From a distant worker: the replays that failed in another way."""
 
 
 def run_explain_job(job: ExplainJob, runner: Runner, parent: Path | None = None) -> ExplainOutcome:
@@ -50,13 +53,18 @@ def run_explain_job(job: ExplainJob, runner: Runner, parent: Path | None = None)
         outcome: ExplainOutcome = call_in_own_process(run_explain_job, job, runner)  # backends also handle signals
         return outcome
     began_s = time.monotonic()
-    with TemporaryDirectory(parent, "torture-explain-" if parent else PREFIX) as scratch, deadline_in(cutoff_s):
+    with (
+        collected_if_remote() as failed_runs,
+        reproducing(job.symptom),
+        TemporaryDirectory(parent, "torture-explain-" if parent else PREFIX) as scratch,
+        deadline_in(cutoff_s),
+    ):
         explain = partial(_explain, job, runner, scratch)
         try:
             outcome = call_within_deadline(explain) if cutoff_s < math.inf else explain()
         except OutOfTime:
             outcome = ExplainOutcome(None, processor_s=time.monotonic() - began_s)  # killed processes report nothing
-    return replace(outcome, wall_s=time.monotonic() - began_s)
+    return replace(outcome, wall_s=time.monotonic() - began_s, failed_runs=tuple(failed_runs))
 
 
 def _explain(job: ExplainJob, runner: Runner, scratch: Path) -> ExplainOutcome:

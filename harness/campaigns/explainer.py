@@ -19,11 +19,12 @@ from harness.campaigns.views import MAX_REPORTS
 from harness.errors import HarnessFault, UserError
 from harness.failures.reproducing.runner import Runner, discard_record
 from harness.findings.finding import NEW, Finding
+from harness.record.archives import archived, extracted
 from harness.record.explanation import read_explanation, run_to_explain, write_explanation
 from harness.record.replacing import add_to_record
+from harness.runs.failure_inbox import forward
 from harness.workers.deadline import OutOfTime, seconds_left
 from harness.workers.pool import Pool
-from harness.workers.transfer import archived, extracted
 
 
 class Explainer:
@@ -63,6 +64,7 @@ class Explainer:
 
     def store(self, job: ExplainJob, outcome: ExplainOutcome) -> None:
         self.processor_s += outcome.processor_s
+        forward(outcome.failed_runs)
         if outcome.explanation is None:
             self._cut_off.append(job)
             return

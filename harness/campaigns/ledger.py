@@ -15,20 +15,20 @@ from harness.campaigns.crash_images.backlog import LOG, Backlog
 from harness.campaigns.crash_images.job import CrashJob, Outcome
 from harness.campaigns.history import History
 from harness.campaigns.memory import CampaignMemory
-from harness.campaigns.sightings import task_of
 from harness.campaigns.store import CampaignStore
 from harness.campaigns.tally import CampaignResult, CampaignState, FailureCluster
-from harness.campaigns.tasks import RunRow, Task
+from harness.campaigns.tasks import RunRow, Task, row_of_delivered
 from harness.campaigns.triage import Triage
 from harness.campaigns.views import LivePage, formatted
 from harness.failures.reproducing.pinning.pins import Pins
-from harness.failures.reproducing.runner import Runner
+from harness.failures.reproducing.runner import Attempt, Runner, discard_record
 from harness.findings.finding import Finding
 from harness.record.campaign_database import RESULT
 from harness.record.campaign_verdict import FINISHED, RUNNING
-from harness.record.excuses import MAX_INCIDENTS, ROLE_WITHOUT_STEPS, UNCONFIRMED_IMAGE, Excuse, Incident
+from harness.record.excuses import MAX_INCIDENTS, ROLE_WITHOUT_STEPS, UNCONFIRMED_IMAGE, Excuse, Incident, suspicion
 from harness.record.safety import safety_first
 from harness.record.search_files import EPISODES
+from harness.runs.failure_inbox import FailedRun, Inbox, has_new_symptom
 from harness.workers.interrupt import deferred_interrupts
 from nemesis.strategies.storm.table.cells import State
 from nemesis.strategies.storm.table.request_rows import roles_without_steps
@@ -55,6 +55,9 @@ class Ledger:
         self.mismatches: list[str] = []
         self.first_mismatch: Task | None = None
         self.abandoned = 0
+        self.inbox: Inbox | None = None
+        self.side_runs = 0
+        """How many of the runs were made for another purpose than the search, and count only because they failed."""
         self.pins: Pins | None = None
         self._more_mismatches = 0
         self._page = LivePage(self.store.directory)
@@ -101,9 +104,28 @@ class Ledger:
         episodes = sum(explored.progress.played.values())
         self.state.scope = replace(self.state.scope, episodes=episodes, states=len(explored.states))
 
-    def add_sightings(self, rows: Sequence[RunRow]) -> None:
-        for row in rows:
-            self.add(task_of(row), row)
+    def add_delivered(self) -> bool:
+        """Add the failed runs in the inbox. Returns whether any of them had a new symptom."""
+        with deferred_interrupts():
+            before = self.side_runs
+            self.add_failed_runs(self.inbox.take() if self.inbox else ())
+            return self.side_runs > before
+
+    def add_failed_runs(self, runs: Sequence[FailedRun]) -> None:
+        for run in runs:
+            row = row_of_delivered(run, self.runner, self.store.scratch)
+            # The seed of a variation must not decide where the next campaign begins.
+            self.add_side_run(Task(row.strategy, 0, plan=row.plan), row)
+
+    def add_side_run(self, task: Task, row: RunRow) -> bool:
+        """Add a run that was made for another purpose, if it has a new symptom or a suspicion. Otherwise delete it."""
+        failures = (row.attempt or Attempt(row.rule, row.sentence)).failures
+        if not has_new_symptom(failures, self.triage.grouping.symptoms()) and not suspicion(row.excused):
+            discard_record(row.directory)
+            return False
+        self.side_runs += 1
+        self.add(task, row)
+        return True
 
     def add_crash_tests(self, job: CrashJob, outcomes: Sequence[Outcome]) -> None:
         """The caller adds their failed runs."""

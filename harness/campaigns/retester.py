@@ -19,6 +19,7 @@ from harness.files import write_atomically
 from harness.findings.finding import BEST_PLAN, FIXED, Finding
 from harness.findings.signature import Signature
 from harness.record.results import SHRUNK_PLAN, Verdict
+from harness.runs.failure_inbox import expecting
 from harness.stored.plans import encode_recorded, load_plan
 from harness.systems.loading.from_plan import named_system, system_of
 from harness.systems.settings import allows, drawn_settings
@@ -68,8 +69,6 @@ class Retester:
     today: Plan
     progress: Callable[[Finding, int, int], None]
     stores: Sequence[Path] = ()
-    on_other_failure: Callable[[Plan, Attempt], None] | None = None
-    """Gets each variation that has another symptom than its finding's."""
 
     def retest(self, finding: Finding, others: Sequence[Signature], limit_s: float) -> tuple[PlanRetest, bool]:
         """Returns the worst outcome of the finding's plans, and whether there was time for all of them."""
@@ -111,7 +110,6 @@ class Retester:
             others,
             keep,
             missed_before=missed_by_failing_run(plan, path),
-            on_other_failure=self.on_other_failure,
             pace=self.today.pace,
             waits=waits,
         )
@@ -119,7 +117,10 @@ class Retester:
         def progress(so_far: PlanRetest) -> None:
             self.progress(finding, so_far.variations, retest.expected_runs(most))
 
-        with Trials(self.runner, tactics, self.jobs, self.scratch, self.cluster, isolated=True) as trials:
+        with (
+            expecting(retest.is_the_bug),
+            Trials(self.runner, tactics, self.jobs, self.scratch, self.cluster, isolated=True) as trials,
+        ):
             return retest.run(trials, tactics, most, progress)
 
     def _earlier_pass(self, finding: Finding, path: Path) -> PlanRetest | None:

@@ -11,8 +11,6 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from harness.campaigns.sightings import Sightings
-from harness.campaigns.tasks import RunRow
 from harness.errors import UserError
 from harness.failures.reproducing.causes import suspected_cause
 from harness.failures.reproducing.plan_size import size_of
@@ -25,13 +23,14 @@ from harness.failures.reproducing.shrinking.shrinker import BUDGET, Shrinker
 from harness.files import write_atomically
 from harness.findings.signature import Cause, Signature
 from harness.ipc import processor_time
+from harness.record.archives import archived
 from harness.record.safety import is_safety_rule
+from harness.runs.failure_inbox import FailedRun, collected_if_remote, reproducing
 from harness.stored.plans import encode_recorded, load_plan
 from harness.temporary import PREFIX, TemporaryDirectory
 from harness.workers.deadline import OutOfTime, deadline_in
 from harness.workers.own_process import call_in_own_process
 from harness.workers.pool import call_within_deadline
-from harness.workers.transfer import archived
 from nemesis.plan import Plan, PlanError
 from nemesis.plan.reproducer import Symptom
 
@@ -50,8 +49,6 @@ class ShrinkJob(msgspec.Struct, frozen=True):
     """
     best_plan: str = ""
     """The file in which the job saves each improvement, and from which it resumes. A distant worker may lack it."""
-    seen: tuple[Symptom, ...] = ()
-    """The symptoms of the campaign's findings."""
     cutoff_s: float = math.inf
     """After this time, even a run in progress is ended."""
 
@@ -71,8 +68,8 @@ class Shrunk(msgspec.Struct, frozen=True):
     archive: bytes
     """The record of the result's run; empty if there is none."""
     processor_s: float = 0.0
-    sightings: tuple[RunRow, ...] = ()
-    """The candidates that broke a rule of safety while a crash or a stall was being shrunk."""
+    failed_runs: tuple[FailedRun, ...] = ()
+    """From a distant worker: the candidates that failed in another way."""
 
 
 def run_shrink_job(job: ShrinkJob, runner: Runner, parent: Path | None = None) -> Shrunk:
@@ -82,10 +79,11 @@ def run_shrink_job(job: ShrinkJob, runner: Runner, parent: Path | None = None) -
         shrunk: Shrunk = call_in_own_process(run_shrink_job, job, runner)  # backends also handle signals
         return shrunk
     try:
-        with deadline_in(job.cutoff_s):
-            return _shrink(job, runner, parent)
+        with collected_if_remote() as failed_runs, reproducing(job.symptom), deadline_in(job.cutoff_s):
+            shrunk = _shrink(job, runner, parent)
     except OutOfTime:
         raise UserError("its time ran out before the plan had failed again") from None
+    return replace(shrunk, failed_runs=tuple(failed_runs))
 
 
 def _shrink(job: ShrinkJob, runner: Runner, parent: Path | None) -> Shrunk:
@@ -95,14 +93,11 @@ def _shrink(job: ShrinkJob, runner: Runner, parent: Path | None) -> Shrunk:
     with TemporaryDirectory(parent, "torture-shrink-" if parent else PREFIX) as scratch:
         plan, start = _starting_point(job, runner, scratch)
         clock = ShrinkClock(job.seconds - (time.monotonic() - began_s))
-        sightings = Sightings(job.seen)
         backends_s = []
 
         def note(plan: Plan, attempt: Attempt) -> None:
             if is_isolated:  # a backend's time is then charged to another process
                 backends_s.append(attempt.backend_processor_s)
-            if not is_safety_rule(job.symptom.rule):  # an unsafe run's variations break many rules through one bug
-                sightings.note(plan, attempt)
 
         runs = ShrinkRuns(runner, clock=clock, scratch=scratch, isolated=is_isolated, on_attempt=note)
         shrinker = Shrinker(
@@ -123,7 +118,7 @@ def _shrink(job: ShrinkJob, runner: Runner, parent: Path | None) -> Shrunk:
         cause = suspected_cause(result.plan, last)
         processor_s = processor_time.used_s() - began_processor_s + sum(backends_s)
         result = replace(result, wall_s=time.monotonic() - began_s)
-        return Shrunk(result, cause, archive, processor_s, tuple(sightings.rows))
+        return Shrunk(result, cause, archive, processor_s)
 
 
 def _starting_point(job: ShrinkJob, runner: Runner, scratch: Path) -> tuple[Plan, Attempt | None]:

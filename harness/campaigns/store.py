@@ -27,6 +27,7 @@ from harness.failures.reproducing.shrinking.result import ShrinkResult
 from harness.files import is_disk_full, sync_path, sync_tree
 from harness.findings.finding import BEST_PLAN, SYMPTOM_FILE, Finding, moved_to
 from harness.record import explanation
+from harness.record.archives import extracted
 from harness.record.campaign_database import ROWS, STARTING, CampaignDatabase, remove_false_starts
 from harness.record.results import SHRUNK_PLAN, SHRUNK_RUN, read_results, write_results
 from harness.record.store import LATEST, environment, link_latest, new_run_directory, write_environment, write_plan
@@ -34,7 +35,6 @@ from harness.runs.stored_code import remember_code
 from harness.workers.deadline import OutOfTime
 from harness.workers.interrupt import deferred_interrupts
 from harness.workers.pool import WorkerDied, call_within_deadline
-from harness.workers.transfer import extracted
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import Symptom
 

@@ -24,17 +24,20 @@ from harness.campaigns.memory import learned_in, remembering
 from harness.checkers.not_tried import not_tried
 from harness.errors import HarnessFault, UserError
 from harness.failures.reproducing.backend_choice import search_backend
+from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import HANG_S, Attempt, Runner, runner_for
 from harness.ipc import processor_time
+from harness.record.archives import archived, extracted
 from harness.record.excuses import Excuse, from_seed
 from harness.record.log_warnings import LogWarnings
-from harness.record.results import Verdict
+from harness.record.results import Verdict, read_results
 from harness.record.scope import Scope
 from harness.record.situations import paxos_situations
+from harness.runs.failure_inbox import FailedRun, reported_by_caller
 from harness.temporary import TemporaryDirectory
 from harness.workers.own_process import call_in_own_process
 from harness.workers.pool import WorkerDied, call_in_new_worker, local_executor
-from harness.workers.transfer import archived, extracted, must_have_code
+from harness.workers.transfer import must_have_code
 from nemesis.faults import target_class
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan
@@ -168,7 +171,7 @@ def run_task(task: Task, hang_s: float = HANG_S, runner: Runner | None = None, s
             row = run_task(task, hang_s, runner, temporary)
             return replace(row, directory="", archive=archived(Path(row.directory))) if row.directory else row
     began_s = processor_time.used_s()
-    with nullcontext() if runner.in_memory else remembering(task.memory) as memory:
+    with reported_by_caller(), nullcontext() if runner.in_memory else remembering(task.memory) as memory:
         if memory:
             plan = fitted(plan, memory, starts_short=task.starts_short, spent_calls=task.spent_calls)
         run = functools.partial(runner.attempt, plan, scratch, generated=task.generated, limit_s=hang_s)
@@ -230,6 +233,17 @@ def row_of(task: Task, plan: Plan, attempt: Attempt) -> RunRow:
         calls=attempt.calls,
         other_rules=tuple(rule for rule in attempt.rules if rule != attempt.rule),
     )
+
+
+def row_of_delivered(run: FailedRun, runner: Runner, scratch: Path) -> RunRow:
+    """The row of a run that was made for another purpose. Its record is extracted below ``scratch``."""
+    plan = replace(run.plan, reproducer=None)
+    first = run.failures[0]
+    attempt = Attempt(first.symptom.rule, first.sentence, first.time_ns, verdict=Verdict.FAIL)
+    if run.archive and isinstance(runner, RecordedRunner):
+        directory = Path(extracted(run.archive, scratch))
+        attempt = replace(runner.read(read_results(directory), directory), directory=str(directory))
+    return row_of(Task(plan.strategy, plan.seed), plan, replace(attempt, plan=plan))
 
 
 def undecided_row(task: Task, verdict: Verdict, sentence: str) -> RunRow:

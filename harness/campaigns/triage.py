@@ -282,7 +282,6 @@ class Triage:
             before = suspected_cause(run.plan(), recorded, earlier_episodes=1)
             ruled_out = tuple(one for one in signatures if not one.may_explain(symptom, before))
         best_plan = Path(group.finding.directory, BEST_PLAN).absolute()
-        seen = tuple(self.grouping.symptoms())
         return ShrinkJob(
             run.plan(),
             recorded,
@@ -291,7 +290,6 @@ class Triage:
             signatures,
             ruled_out,
             str(best_plan),
-            seen,
             allowance.cutoff_s,
         )
 

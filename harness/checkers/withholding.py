@@ -6,16 +6,16 @@ from msgspec.structs import replace
 
 from harness.record.excuses import WITHHELD, Excuse, in_one_run, notable
 from harness.record.results import CheckResult, Verdict, Violation
-from harness.record.safety import is_safety_rule
+from harness.record.safety import ENDLESS_LOOP, is_safety_rule
 
 
 def withheld(check: CheckResult, summary: str, why: str) -> CheckResult:
-    """The check as INCONCLUSIVE, with an excuse if it has found a violation of safety.
+    """The check as INCONCLUSIVE, with an excuse if it has found a violation of safety or an endless loop.
 
-    A crash or a stall needs none, because any run that is cut short seems to have one.
+    Any other crash or a stall needs none, because any run that is cut short seems to have one.
     """
-    unsafe = [violation for violation in check.violations if is_safety_rule(violation.rule)]
-    return without_violations(check, summary, withholding_excuses(unsafe, why))
+    suspicious = [one for one in check.violations if is_safety_rule(one.rule) or one.rule == ENDLESS_LOOP]
+    return without_violations(check, summary, withholding_excuses(suspicious, why))
 
 
 def without_violations(check: CheckResult, summary: str, excuses: Sequence[Excuse]) -> CheckResult:

@@ -21,7 +21,7 @@ from msgspec.structs import replace
 from harness.findings.crash_output import QUOTED_CHARACTERS, CrashOutput
 from harness.record.log_lines import Logs
 from harness.record.results import STATES_DIFFER, Violation, blames_calls, times_ns
-from harness.record.safety import is_safety_rule
+from harness.record.safety import ENDLESS_LOOP, is_safety_rule
 from harness.stored.symptoms import (
     comparable_spellings,
     former_crash,
@@ -50,7 +50,6 @@ _VOTE_FAMILIES = ("vote/", "promise/", "decision/")
 _LIVENESS_RULES = ("progress/stalled", "progress/lost-request", "catch-up/learner-behind", "catch-up/gap")
 """A user's Paxos that lacks a retry breaks these under any fault, so each is one finding."""
 LATE_EXIT = "recovery/node-ended"
-ENDLESS_LOOP = "crash/endless-loop"
 TWO_VALUES = "agreement/two-values"
 STALE_READ = "Stale read"
 TOGETHER_NS = SECOND

@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 from typing import Protocol
 
+ENDLESS_LOOP = "crash/endless-loop"
 _CRASHES = ("crash/", "protocol/node-ended")
 _STALLS = (
     "catch-up/",

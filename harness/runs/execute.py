@@ -1,6 +1,6 @@
 """Run a plan on a named backend, check the record and write the report.
 
-All commands run their plans through this module.
+All commands run their plans through this module, and it delivers each failed run to ``failure_inbox.py``.
 """
 
 import shlex
@@ -18,6 +18,7 @@ from harness.record.results import Results
 from harness.runs import run
 from harness.runs.checking import check_run, index_store, render
 from harness.runs.disturbances import blames_full_disk
+from harness.runs.failure_inbox import deliver_record
 from harness.runs.progress import Progress
 from harness.runs.watchdog import Aborted, deadline_after
 from nemesis.plan import Plan
@@ -72,6 +73,7 @@ def execute(
     results = None
     with suppress(Aborted), deadline_after(outcome.interrupted_s):
         results = outcome.results or check_run(outcome.directory, warnings, outcome.errors)
+        deliver_record(outcome.directory, results)
         if results.verdict == "PASS":
             shutil.rmtree(outcome.directory / "data", ignore_errors=True)
         if report:

@@ -21,7 +21,7 @@ from typing import Any, Self
 import msgspec
 import psutil
 
-from harness.backends.contract import BackendError, BlackBoxBackend, Note, RunDisturbed, WatchedEvent
+from harness.backends.contract import BackendError, BlackBoxBackend, LimitReached, Note, RunDisturbed, WatchedEvent
 from harness.backends.isolation.leftovers import sanitize
 from harness.backends.isolation.network import node_address
 from harness.backends.isolation.written_files import written_files
@@ -304,10 +304,22 @@ class VirtualBackend:
         return reply.result
 
     def _note_loop(self, ended: Ended) -> None:
+        """Raises LimitReached if the loop may be a long computation."""
         node = self._controls[ended.node]
-        if ended.loop is not None and not node.has_looped:
-            place = self._code.describe(ended.loop.place) if ended.loop.place else {"last_seen": ended.loop.last_seen}
-            self.note(LOOP_NOTE, (source_name(node.name, ended.program),), {"what": ended.loop.what} | place)
+        loop = ended.loop
+        if loop is None or node.has_looped:
+            return
+        source = source_name(node.name, ended.program)
+        place = self._code.describe(loop.place) if loop.place else {"last_seen": loop.last_seen}
+        self.note(LOOP_NOTE, (source,), {"what": loop.what} | place)
+        if not loop.is_certain:
+            node.has_looped = True
+            function = f" in {place['function']}" if place.get("function") else ""
+            line = f" ({place['line']})" if place.get("line") else ""
+            raise LimitReached(
+                f"{source} may be in an endless loop{function}{line}: a thread {loop.what}. "
+                "If it needs longer, set `processor_s` in your system"
+            )
 
     def stop_agents(self) -> None:
         """Nothing is checked after this call, so ``close`` simply kills the nodes."""

@@ -138,6 +138,8 @@ class Loop(NamedTuple):
     place: CoverageHit | None
     last_seen: str = ""
     """Without a ``place``: the top of the thread's stack, which may be in a function that the loop calls."""
+    is_certain: bool = True
+    """Otherwise the thread has only computed for long, which depends on the host's speed."""
 
 
 class Ended(NamedTuple):

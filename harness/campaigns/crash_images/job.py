@@ -23,16 +23,18 @@ from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import Attempt, Runner, discard_record
 from harness.findings.symptoms import failures_in, is_same, is_specific
 from harness.ipc import processor_time
+from harness.record.archives import archived
 from harness.record.results import RANK, Verdict
 from harness.runs.checking import check_run
 from harness.runs.crash_images.earlier_record import Record
 from harness.runs.crash_images.plans import Variant, plan_for, reseeded_plan
 from harness.runs.crash_images.resumed import run_from_image
 from harness.runs.crash_images.taking import Found, Harvest, taking_images
+from harness.runs.failure_inbox import reported_by_caller
 from harness.stored.plans import load_plan
 from harness.temporary import TemporaryDirectory
 from harness.workers.own_process import call_in_own_process
-from harness.workers.transfer import archived, must_have_code
+from harness.workers.transfer import must_have_code
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import Symptom
 from nemesis.strategies.storm.table.cells import State
@@ -205,7 +207,8 @@ class _Tester:
         outcome.ran_plan = True
         began_s = processor_time.used_s()
         try:
-            attempt = self._runner.attempt(plan, self._scratch)
+            with reported_by_caller():
+                attempt = self._runner.attempt(plan, self._scratch)
         except UserError as error:  # such as a setup that does not finish
             outcome.state = State.UNCHECKED
             outcome.remark = str(error)

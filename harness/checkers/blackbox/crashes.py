@@ -12,8 +12,8 @@ Rules
 * crash/sanitizer: no node prints a report of a sanitizer or race detector.
 * crash/unprovoked: no node exits without an excuse, or dies of a signal that the harness did not send.
 * crash/cannot-restart: a node that was killed or lost power starts again, on the files that it then has.
-* crash/endless-loop: in virtual time, no node computes for 5 s without a system call, spins for good,
-  or makes 250,000 system calls while time stands still.
+* crash/endless-loop: in virtual time, no node spins for good, or makes 250,000 system calls while time stands
+  still. A computation of 5 s without a system call makes the run inconclusive.
 """
 
 import math

@@ -1,4 +1,9 @@
-"""Tries a ``Consensus`` system before a search begins: to show the mistakes in its file, and to measure its pace."""
+"""Tries a ``Consensus`` system before a search begins: to show the mistakes in its file, and to measure its pace.
+
+Its failed runs are findings like any other (``failure_inbox.py``), with two exceptions. A run that shows a mistake in the
+system file ends the command instead. And the runs of a search do not yet know how long the program needs, so a stall
+counts only if it recurs with the recovery time that the search would give.
+"""
 
 import math
 import shutil
@@ -13,6 +18,7 @@ from harness.checkers.case import Case
 from harness.consensus.checkers import agreement, validity, votes
 from harness.consensus.checkers.printed_record import quoted, record_of
 from harness.consensus.fault_model import planned_fault_model
+from harness.consensus.planning import with_patience
 from harness.consensus.searches import STRATEGY
 from harness.consensus.system import load_hook
 from harness.consensus.trial.pace import SCRIPT_INSTANCES, Observed, measure_pace
@@ -21,13 +27,16 @@ from harness.errors import UserError
 from harness.record.log_lines import last_lines, reading_logs_once
 from harness.record.results import Results, Verdict, is_disagreement
 from harness.record.rows import RecordedRun
+from harness.record.safety import is_stall_rule
 from harness.record.store import new_run_directory
 from harness.record.unmasked_checks import has_unmasked_checks
 from harness.runs.execute import execute
+from harness.runs.failure_inbox import deliver_even_if_withheld, reported_by_caller
 from harness.runs.trial_result import Trial
 from harness.systems.loading.from_plan import named_system, system_of
 from harness.text.times import instant
 from nemesis.plan import SECOND, Plan
+from nemesis.strategies.consensus.time_scale import TimeScale
 
 DURATION_NS = SECOND
 SCRIPT_NS = 3 * SECOND
@@ -38,6 +47,8 @@ RATE = 2.0
 GROWTH = 6
 """A run that was too short is followed by one that is this much longer."""
 OVERLOAD_VALUES = 4
+VALUES_PER_UNIT = 0.5
+"""A stall counts only under so light a load, measured in the time that the program needs to react."""
 FIRST_VALUE_BUDGETS = 3
 """The wait for the first value may cost as much as this many measurements, because there is no search without it."""
 CLIENT_LOG = "clients-0.log"
@@ -70,12 +81,17 @@ class _Trial:
         self._store = store
         self._measures_until_s = measures_until_s
         self._results: dict[Path, Results] = {}
-        self._failed: Plan | None = None
+        self._stalled: list[Observed] = []
+        self._in_doubt: list[Observed] = []
+        """The runs that seemed to show a mistake in the system file."""
+        self._is_checkable = False
+        """Whether a run has shown that the system file fits the program."""
 
     def in_real_time(self) -> Trial:
         makes_values = not load_hook(self._system)
         calm = self._run(self._calm_plan(LONGEST_LIFETIME_NS if makes_values else DURATION_NS))
         self._must_be_checkable(calm)
+        self._deliver(calm)
         if not makes_values or not calm.has_ended:
             return Trial()
         return Trial(lifetime_ns=calm.case.notes(FINISHED_NOTE)[-1].time_ns - calm.case.started_ns)
@@ -90,10 +106,31 @@ class _Trial:
             calm = self._wait_for_first_value(calm)
         self._must_be_checkable(calm)
         if not is_search:
+            self._deliver(calm)
             return Trial()
         calm = self._wait_for_script(calm) if makes_values else self._without_overload(calm)
         pace = measure_pace(calm, planned_fault_model(self._plan), self._system.max_rate, self._measure)
-        return Trial(options={"pace": pace}, failed=self._failed)
+        self._confirm_stalls(TimeScale(pace))
+        return Trial(options={"pace": pace})
+
+    def _confirm_stalls(self, scale: TimeScale) -> None:
+        for stalled in list(self._stalled):
+            plan = stalled.case.plan
+            patient = with_patience(plan, scale)
+            rate = min(plan.workload.rate, scale.rate(VALUES_PER_UNIT))
+            patient = replace(patient, workload=replace(plan.workload, rate=rate))
+            self._deliver(stalled if patient == plan else self._run(patient))
+
+    def _deliver_unless_stalled(self, observed: Observed) -> None:
+        violations = self._results[observed.case.run.directory].violations
+        if violations and all(is_stall_rule(violation.rule) for violation in violations):
+            self._stalled.append(observed)
+        else:
+            self._deliver(observed)
+
+    def _deliver(self, observed: Observed) -> None:
+        directory = observed.case.run.directory
+        deliver_even_if_withheld(directory, self._results[directory])
 
     def _calm_plan(self, duration_ns: int) -> Plan:
         plan = self._plan
@@ -156,13 +193,17 @@ class _Trial:
 
     def _run(self, plan: Plan) -> Observed:
         directory = new_run_directory(self._store, plan.name, plan.seed)
-        results = execute(plan, self._store, backend=self._backend, directory=directory, report=False).results
+        with reported_by_caller():
+            results = execute(plan, self._store, backend=self._backend, directory=directory, report=False).results
         self._results[directory] = results
+        observed = Observed(Case(RecordedRun(directory), plan), results.environment.get("calls", 0))
+        if self._is_checkable or not _mistake(observed.case, results):
+            self._deliver_unless_stalled(observed)
+        else:
+            self._in_doubt.append(observed)
         if results.interrupted:
             raise KeyboardInterrupt
-        if any(check.violations for check in results.checks if check.name in _SAFETY_CHECKS):
-            self._failed = self._failed or plan
-        return Observed(Case(RecordedRun(directory), plan), results.environment.get("calls", 0))
+        return observed
 
     def _must_be_checkable(self, calm: Observed) -> None:
         directory = calm.case.run.directory
@@ -174,6 +215,9 @@ class _Trial:
             del self._results[directory]  # it is kept
             output = directory / "logs"
             raise UserError(f"{name}: in a run without faults, {mistake}\n  The agents' output is in {output}")
+        self._is_checkable = True
+        for earlier in self._in_doubt:
+            self._deliver_unless_stalled(earlier)
 
     def _silence_hint(self, calm: Observed) -> str:
         """The likely causes if nothing was learned, although nothing failed."""

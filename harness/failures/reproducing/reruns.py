@@ -20,6 +20,7 @@ from harness.record.results import RERUNS, Reruns, Results, Verdict, read_result
 from harness.record.rows import RecordedRun
 from harness.record.search_files import write_json
 from harness.runs.checking import check_run
+from harness.runs.failure_inbox import reproducing
 from harness.stored.plans import load_plan
 from nemesis.backend_interface import UNPLANNED
 from nemesis.plan import Plan, PlanError
@@ -66,7 +67,8 @@ def find_causes(runner: Runner, directory: Path, announce: Callable[[str], None]
         return _recurs(runner, candidates[index], failure.rule) if time.monotonic() < until_s else None
 
     trials = FaultTrials(recurs_without, MAX_RERUNS)
-    with suppress(KeyboardInterrupt):  # the verdict is already known
+    symptoms = [one.symptom for one in failure.failures]
+    with reproducing(*symptoms), suppress(KeyboardInterrupt):  # the verdict is already known
         trials.run([index] for index in candidates)
     with suppress(OSError):
         write_json(directory / RERUNS, Reruns(failure.rule, tuple(trials.needed), tuple(trials.harmless)))

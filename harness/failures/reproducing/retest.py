@@ -102,7 +102,6 @@ class Retest:
 
     ``changes`` compares the runs with the failing one; without it, the caller must know that the build has changed.
     ``missed_before``: the indexes of the faults that the failing run did not reach. No variation has to reach them.
-    ``on_other_failure`` gets each run with a failure that is neither the plan's bug nor known.
     ``pace``: that of today's build. ``waits`` replace those of the plan's reproducer.
     """
 
@@ -114,7 +113,6 @@ class Retest:
         keep: Callable[[Plan, Attempt], str],
         changes: Changes | None = None,
         missed_before: Collection[int] = (),
-        on_other_failure: Callable[[Plan, Attempt], None] | None = None,
         *,
         pace: Pace | None = None,
         waits: tuple[Wait, ...] = (),
@@ -132,7 +130,6 @@ class Retest:
         self._known = known
         self._keep = keep
         self._changes = changes
-        self._on_other_failure = on_other_failure
         self._examples: dict[str, Failure] = {}
         """Rule -> its first failure, for the plan's bug, each other violation of safety, and one other failure."""
         self._suspicion: Excuse | None = None
@@ -238,10 +235,8 @@ class Retest:
         result, plan = self.result, pack.plan
         result.runs += 1
         result.variations += pack.begun_episodes(attempt) if attempt.rule and isinstance(pack, Pack) else _size(pack)
-        same = [one for one in attempt.failures if self._is_the_bug(one.symptom)]
-        others = [one for one in attempt.failures if one not in same and not self._is_known(plan, attempt, one)]
-        if others and self._on_other_failure is not None:
-            self._on_other_failure(plan, attempt)
+        same = [one for one in attempt.failures if self.is_the_bug(one.symptom)]
+        others = [one for one in attempt.failures if one not in same and not self.is_known(plan, attempt, one)]
         if same or others:
             self._note_examples(plan, attempt, same, others)
         self._suspicion = self._suspicion or suspicion(attempt.excused)
@@ -298,14 +293,14 @@ class Retest:
         *earlier, last = (self._examples[rule].sentence for rule in in_order)
         return " ".join([*(f"{sentence.rstrip('.')}." for sentence in earlier), last])
 
-    def _is_the_bug(self, symptom: Symptom) -> bool:
+    def is_the_bug(self, symptom: Symptom) -> bool:
         """Without a recorded symptom, any failure is."""
         if not self._measured.symptoms:
             return True
         recorded = self._measured.symptoms[0]
         return is_similar(recorded, symptom) or are_wrong_data(recorded, symptom)
 
-    def _is_known(self, plan: Plan, attempt: Attempt, failure: Failure) -> bool:
+    def is_known(self, plan: Plan, attempt: Attempt, failure: Failure) -> bool:
         before = suspected_cause(plan, attempt.showing(failure.symptom) or attempt)
         return any(one.explains(failure.symptom, before) for one in self._known)
 

@@ -11,12 +11,14 @@ from msgspec.structs import replace
 
 from harness.errors import Disturbed, UserError
 from harness.failures.reproducing.runner import Attempt, Runner, Tactics
+from harness.record.archives import archived, extracted
 from harness.record.results import Verdict
+from harness.runs.failure_inbox import deliver
 from harness.temporary import TemporaryDirectory
 from harness.workers.dask_cluster import DaskExecutor
 from harness.workers.own_process import call_in_own_process
 from harness.workers.pool import Pool, WorkerDied, local_executor
-from harness.workers.transfer import archived, code_hash, extracted, must_have_code
+from harness.workers.transfer import code_hash, must_have_code
 from nemesis.plan import Plan
 
 MAX_REPEATS = 3
@@ -64,7 +66,11 @@ class Trials:
         """Return the attempts in order. If ``forgiving``, a plan that cannot be run gets the verdict ERROR."""
         results = self._start(plans)
         repeated = [functools.partial(self._repeating, *pair) for pair in zip(plans, results, strict=True)]
-        return [_outcome(result, forgiving) for result in repeated]
+        attempts = [_outcome(result, forgiving) for result in repeated]
+        if self._runner.in_memory or self._cluster is not None:  # ``execute`` has not delivered these
+            for plan, attempt in zip(plans, attempts, strict=True):
+                _deliver(plan, attempt)
+        return attempts
 
     def _start(self, plans: Sequence[Plan]) -> Sequence[Callable[[], Attempt]]:
         """A function for each plan that returns its attempt. Without workers, that function runs the plan."""
@@ -109,6 +115,12 @@ def _remote_attempt(runner: Runner, tactics: Tactics, plan: Plan, code: str) -> 
     with TemporaryDirectory() as scratch:
         attempt = tactics.attempt(runner, plan, scratch)
         return attempt, archived(Path(attempt.directory)) if attempt.rule and attempt.directory else b""
+
+
+def _deliver(plan: Plan, attempt: Attempt) -> None:
+    """A planted bug is the cause of all that its plans break. The rules ``harness/`` depend on the caller's time limit."""
+    if plan.mutant is None and not attempt.rule.startswith("harness/"):
+        deliver(attempt.plan or plan, attempt.failures, Path(attempt.directory) if attempt.directory else None)
 
 
 def _outcome(result: Callable[[], Attempt], forgiving: bool) -> Attempt:

@@ -10,6 +10,7 @@ import msgspec
 
 from harness.api.listener import Listener
 from harness.errors import UserError
+from harness.failures.reproducing.other_failures import keeping_other_failures
 from harness.record.results import EXIT_INTERRUPTED
 from harness.record.store import ensure_writable
 from harness.regression.bisecting.finding import FindingQuestion
@@ -19,6 +20,7 @@ from harness.regression.bisecting.metrics import Metric
 from harness.regression.bisecting.search import Conclusion, Search, Untestable
 from harness.regression.bisecting.slowdown import SlowdownQuestion
 from harness.regression.repository import Commit, Repository
+from harness.runs.failure_inbox import reproducing
 from harness.stored.plans import no_proof_of_fix
 from harness.workers.transfer import code_hash
 from nemesis.plan.reproducer import Reproducer
@@ -81,7 +83,12 @@ def bisect(
     ensure_writable(directory)
     if restart:
         (directory / FILE).unlink(missing_ok=True)
-    with target.open_subject(directory) as subject:
+    symptoms = target.wanted.symptoms if isinstance(target.wanted, Reproducer) else ()
+    with (
+        target.open_subject(directory) as subject,
+        keeping_other_failures(store, listener.note),
+        reproducing(*symptoms),
+    ):
         result = _Bisection(graph, target, subject, directory / FILE, odds, listener).run()
     return msgspec.structs.replace(result, directory=str(directory))
 

@@ -31,6 +31,7 @@ from harness.regression.system.bench import Bench, Fit, prepare_bench
 from harness.regression.system.failover import FAILOVER, with_takeover
 from harness.regression.system.recovery import measure_plan
 from harness.runs.current_system import current_system
+from harness.runs.failure_inbox import forward
 from harness.runs.system_plan import PlanOptions
 from harness.system_kind import kind_for
 from harness.systems.loading.find import named
@@ -281,6 +282,7 @@ class _Meter:
 
     def prepare(self, call: Call, provenance: Provenance, system: str, store: Path) -> RunTrial:
         bench: Bench = call(prepare_bench, provenance, replace(self._asked, system=system), store, 0)
+        forward(bench.preparation.failed_runs)
         metric = self._metric
         if metric.name == RECOVERY and not kind_for(bench.first_plan).service().uses_gate_plans:
             metric = metric._replace(scenario=FAILOVER)

@@ -19,7 +19,7 @@ from harness.regression.system.bench import Bench, Fit, prepare_bench
 from harness.regression.system.costs import COSTS_UNDER_FAULTS, SCENARIOS, measure_costs, scenarios_with_faults
 from harness.regression.system.failover import FAILOVER, with_takeover
 from harness.regression.system.recovery import measure_plan
-from harness.regression.system.runs import CostRun
+from harness.regression.system.runs import CostRun, check_failed_run
 from harness.regression.system.scope.comparison import Scope, read_scope
 from harness.regression.system.search import Order, search
 from harness.regression.system.service import Amounts
@@ -71,6 +71,10 @@ class Build:
             self.fit = self._bench.fit
 
         return keep
+
+    def check_preparation(self) -> None:
+        """Raises Violated if a run of the preparation has failed."""
+        self._begin(check_failed_run, [run for run in self.bench.preparation.failed_runs if run.is_certain])()
 
     def do_without_trial(self) -> None:
         (plan,) = self._explaining_errors(self.workers.begin(base_plan, [self.asked]))
@@ -125,7 +129,10 @@ class Build:
         return results
 
     def begin_trying(self, scenario: str) -> Callable[[], CostRun]:
-        """The scenario's first run. If it fails in any way, ``begin_costs`` repeats it and reports that."""
+        """The scenario's first run. If it stalls or has an error, ``begin_costs`` repeats it and reports that.
+
+        Any other failure of the change raises Violated at once, because a lighter load might hide it.
+        """
         key = (scenario, self.fit)
         finish = self._begin(_measure_without_verdict, [(scenario, FIRST_SEED)])
 
@@ -136,6 +143,8 @@ class Build:
                 return CostRun({}, str(error))
             if not run.rule:
                 self._tried[key] = run
+            elif self.store is not None and not run.excessive_rate:
+                self.begin_costs(scenario, [FIRST_SEED])()
             return run
 
         return result
@@ -223,6 +232,8 @@ def to_store(build: Build, store: Path, duration_ns: int | None) -> Stored:
     """Measure a build for a baseline. A scenario that cannot be measured is left out. Raises Violated."""
     build.store = store
     build.begin_preparing(store, 0)()
+    if not build.counts_situations:  # otherwise the search reports them
+        build.check_preparation()
     for name in SCENARIOS:
         fit_load(name, [build])
     build.fit = build.with_takeover(duration_ns)

@@ -107,7 +107,8 @@ def measure_costs(bench: Bench, scenario_and_seed: tuple[str, int]) -> CostRun:
     with recorded(bench, plan, scenario) as (directory, results):
         rule = results.violations[0].rule if results.violations else ""
         if rule and bench.store is None and not known_findings_of(plan, rule, bench.known):
-            rate = plan.workload.rate if is_stall_rule(rule) else 0
+            has_only_stalled = all(is_stall_rule(violation.rule) for violation in results.violations)
+            rate = plan.workload.rate if has_only_stalled else 0
             return CostRun({}, results.violations[0].sentence, rule=rule, excessive_rate=rate)
         usage = results.environment.get("usage", ())
         sample = costs_of(directory, *usage) if len(usage) == 2 else {}

@@ -6,6 +6,7 @@ from pathlib import Path
 
 from harness.errors import HarnessFault, UserError
 from harness.failures.explaining.explain import explain_run
+from harness.failures.reproducing.other_failures import rerunning
 from harness.record.store import new_run_directory
 from harness.runs.checking import check_run, render
 from harness.temporary import TemporaryDirectory
@@ -18,7 +19,8 @@ def keep_run(plan: Plan, record: Path, store: Path) -> str:
     directory.rmdir()
     shutil.move(record, directory)
     check_run(directory)  # results.json contains the directory's path
-    with suppress(UserError, HarnessFault), TemporaryDirectory() as scratch:  # these must not hide the violation
+    # An error must not hide the violation.
+    with suppress(UserError, HarnessFault), rerunning(directory, lambda _: None), TemporaryDirectory() as scratch:
         explain_run(plan, directory, None, scratch, lambda _: None)
     render(directory)
     return str(directory)

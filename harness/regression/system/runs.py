@@ -8,6 +8,7 @@ from typing import NamedTuple
 from harness.backends.lines.coverage import Coverage
 from harness.errors import HarnessFault
 from harness.failures.reproducing.backend_choice import deterministic_backend
+from harness.failures.reproducing.other_failures import keep_failed_run
 from harness.record.log_lines import reading_logs_once
 from harness.record.results import Results, Verdict
 from harness.regression.known_failures import known_findings_of
@@ -19,6 +20,7 @@ from harness.regression.system.scope.aspects import Seen
 from harness.regression.system.service import Amounts
 from harness.regression.system.tally import Violated
 from harness.runs.execute import execute
+from harness.runs.failure_inbox import FailedRun
 from harness.temporary import TemporaryDirectory
 from nemesis.plan import Plan
 
@@ -55,6 +57,13 @@ def recorded(bench: Bench, plan: Plan, scenario: str) -> Iterator[tuple[Path, Re
             kept = keep_run(plan, done.directory, store)
             raise Violated(Broken(f"scenario {scenario!r}", violations[0].rule, violations[0].sentence, kept))
         yield done.directory, done.results
+
+
+def check_failed_run(bench: Bench, run: FailedRun) -> None:
+    """Raises Violated, unless the failure is known."""
+    rule, sentence = run.failures[0].symptom.rule, run.failures[0].sentence
+    if store := count_run(bench, run.plan, rule):
+        raise Violated(Broken("the first run without faults", rule, sentence, str(keep_failed_run(run, store))))
 
 
 def count_run(bench: Bench, plan: Plan, rule: str) -> Path | None:

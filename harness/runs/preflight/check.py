@@ -13,14 +13,16 @@ from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.linearizability.specified.invariants import KeyHistory, first_broken
 from harness.errors import UserError
+from harness.record.results import Verdict
 from harness.record.rows import RecordedRun
 from harness.record.store import link_latest, new_run_directory
+from harness.runs.execute import execute
+from harness.runs.failure_inbox import deliver_even_if_withheld, reported_by_caller
 from harness.runs.preflight import comparison, failed_calls
 from harness.runs.preflight.causes import likely_cause
 from harness.runs.preflight.client import client_places, unmarked_methods
 from harness.runs.preflight.comparison import Step
 from harness.runs.preflight.other_process import check_in_other_process
-from harness.runs.run import record_run
 from harness.system_kind import kind_for
 from harness.systems.loading.from_plan import system_of, system_used
 from harness.systems.loading.hooks import trusted_names
@@ -42,7 +44,7 @@ Note = Callable[[str], None]
 
 
 def check_specification(description: Description, plan: Plan, backend: str, store: Path, tell: Note) -> None:
-    """Raises UserError. The run stays in the store only if it shows a mistake."""
+    """Raises UserError if the run shows a mistake, and leaves it in the store. Any other failure is a finding."""
     examples = examples_for(description, plan.seed, plan.workload.examples)
     dry_calls = check_alone(description, examples)
     if remark := check_in_other_process(system_used(plan).workload, description, examples, dry_calls):
@@ -55,11 +57,13 @@ def check_specification(description: Description, plan: Plan, backend: str, stor
     plan = _with_one_client(description, plan)
     directory = new_run_directory(store, plan.name, plan.seed)
     try:
-        outcome = record_run(plan, store, backend=backend, directory=directory)
-        if outcome.interrupted:
+        with reported_by_caller():
+            done = execute(plan, store, backend=backend, directory=directory, report=False)
+        if done.results.interrupted:
             raise KeyboardInterrupt
-        if not outcome.errors and not outcome.disturbance:  # the real runs will report those
+        if done.results.verdict is not Verdict.ERROR and not done.disturbance:  # the real runs will report those
             _check_record(description, Case(RecordedRun(directory), plan), find_queries(description, examples), tell)
+        deliver_even_if_withheld(directory, done.results)
     except UserError:
         link_latest(store, directory)
         raise

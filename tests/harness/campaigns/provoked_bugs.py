@@ -12,7 +12,8 @@ from harness.checkers.case import conclude
 from harness.checkers.verdict import sentence
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import Begun
-from harness.record.results import EXIT_CODES, Results, Verdict, Violation, worst
+from harness.record.results import EXIT_CODES, Results, Verdict, Violation, worst, write_results
+from harness.runs.failure_inbox import deliver_record
 from nemesis.plan import encode_plan
 
 CHECKS = ("durability", "agreement", "validity", "votes", "assertions", "crashes", "progress", "ledger")
@@ -75,7 +76,10 @@ class ProvokedBugs(RecordedRunner):
         (directory / "plan.json").write_bytes(encode_plan(plan))
         found = list(self.violations_of(plan))
         self.recorded.append((plan, {violation.rule for _, violation in found}))
-        attempt = self.read(results_with(found, plan), directory)
+        results = results_with(found, plan)
+        write_results(directory, results)
+        deliver_record(directory, results)
+        attempt = self.read(results, directory)
         begun = {index: Begun(_start_ns(fault), ("n1",), "n1") for index, fault in enumerate(plan.faults)}
         assert bool(found) == (attempt.verdict is Verdict.FAIL)
         return replace(attempt, begun=begun, directory=str(directory))

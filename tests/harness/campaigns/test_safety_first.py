@@ -185,16 +185,30 @@ def test_shrinking_keeps_each_finding_apart_and_drops_no_violation_of_safety(fau
         assert result.findings[0].rule in UNSAFE_RULES
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("shrunk", ["disk_full", "partition", "io_error"])
+@pytest.mark.parametrize("masked", ["drop", "reorder"], ids=["unsafe", "crash"])
+def test_candidate_that_breaks_another_rule_is_a_finding(tmp_path, monkeypatch, shrunk, masked):
+    monkeypatch.setitem(BUGS, "reorder", BUGS["pause"]._replace(masked_by="delay"))
+    runner = ProvokedBugs()
+    result = search(tmp_path, [[f"delay {masked} {shrunk}"]], runner)
+    assert {finding.rule for finding in result.findings} == {BUGS[shrunk].rule, BUGS[masked].rule}
+    for finding in result.findings:
+        plan = load_plan(Path(finding.directory, "plan.json"))
+        assert finding.rule in {violation.rule for _, violation in runner.violations_of(plan)}
+
+
 class Unrepeatable(ProvokedBugs):
     def attempt(self, plan, scratch, **_):
-        self.fixed = () if self.recorded else ("duplicate",)
+        self.fixed = () if self.recorded else tuple(BUGS)
         return replace(super().attempt(plan, scratch), digest=str(len(self.recorded)))
 
 
 @pytest.mark.slow
-def test_violation_that_only_the_repeat_of_a_run_shows_is_a_finding(tmp_path):
-    result = search(tmp_path, [["duplicate"]], Unrepeatable(), repeat_all=True, shrink_s=0)
-    assert [finding.rule for finding in result.findings] == ["agreement/two-values"]
+@pytest.mark.parametrize("kind", ["duplicate", "disk_full", "partition"])
+def test_violation_that_only_the_repeat_of_a_run_shows_is_a_finding(tmp_path, kind):
+    result = search(tmp_path, [[kind]], Unrepeatable(), repeat_all=True, shrink_s=0)
+    assert [finding.rule for finding in result.findings] == [BUGS[kind].rule]
 
 
 @pytest.mark.slow

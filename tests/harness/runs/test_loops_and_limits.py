@@ -14,6 +14,7 @@ from harness.campaigns.tasks import Task, run_task
 from harness.errors import UserError
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.findings.symptoms import CRASH, is_similar
+from harness.record.excuses import suspicion
 from harness.runs.checking import check_run
 from nemesis.plan import SECOND
 from nemesis.plan.reproducer import Symptom
@@ -38,11 +39,25 @@ def attempt(tmp_path, server, system=""):
 @pytest.mark.slow
 @pytest.mark.sampled
 @pytest.mark.skipif(not shutil.which("gcc"), reason="needs gcc")
-def test_endless_loop_is_a_finding_at_the_function_that_loops(tmp_path):
+def test_loop_that_computes_is_a_suspicion_at_the_function_that_loops(tmp_path):
     (tmp_path / "loop.c").write_text(LOOP)
     subprocess.run(["gcc", "-g", "-o", "loop", "loop.c"], cwd=tmp_path, check=True)
     server = f"after_first_write()\nos.system({str(tmp_path / 'loop')!r})"
-    failed = attempt(tmp_path, server, "excluded_faults = ('power',)")  # after a restart it would loop again
+    ended = attempt(tmp_path, server)
+    assert (ended.verdict, ended.rules) == ("INCONCLUSIVE", ())
+    assert "n1 may be in an endless loop in recover (loop.c:5)" in ended.sentence
+    assert suspicion(ended.excused)  # so other runs cannot outvote it
+
+
+@pytest.mark.slow
+@pytest.mark.sampled
+@pytest.mark.skipif(not shutil.which("gcc"), reason="needs gcc")
+def test_loop_that_spins_is_a_finding_at_the_function_that_loops(tmp_path):
+    (tmp_path / "loop.c").write_text(LOOP.replace("long round = 0;; round++) add(round", ";;) add(0"))
+    subprocess.run(["gcc", "-g", "-o", "loop", "loop.c"], cwd=tmp_path, check=True)
+    server = f"after_first_write()\nos.system({str(tmp_path / 'loop')!r})"
+    plan = plan_with(tmp_path, server, "excluded_faults = ('power',)", duration_ns=60 * SECOND, rate=2.0)
+    failed = RecordedRunner("virtual").attempt(plan, tmp_path)
     assert failed.verdict == "FAIL"
     assert "n1 hung in recover (loop.c:5)" in failed.sentence
     assert [(one.symptom.rule, one.symptom.place) for one in failed.symptoms] == [(RULE, "recover")]
@@ -53,15 +68,14 @@ def test_endless_loop_is_a_finding_at_the_function_that_loops(tmp_path):
     "loop",
     [
         "while True: pass",
-        "n = 0\nwhile True: n += 1",
         "fd = os.open('log', os.O_CREAT)\nwhile not os.read(fd, 1): pass",
     ],
-    ids=["spins", "computes", "reads"],
+    ids=["spins", "reads"],
 )
 def test_endless_loop_replays_exactly(tmp_path, loop):
     first, again = (attempt(tmp_path, f"after_first_write()\n{loop}") for _ in range(2))
     assert [one.symptom.rule for one in first.symptoms] == [RULE], first.sentence
-    assert ("Last seen: " in first.sentence) == ("computed for" not in first.sentence)
+    assert "Last seen: " in first.sentence
     assert (again.sentence, again.digest) == (first.sentence, first.digest)
 
 

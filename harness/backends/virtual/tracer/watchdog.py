@@ -3,6 +3,9 @@
 Once the load has begun, the program has shown that it can run here, so an endless loop in a node is its own bug
 (``Looping``). Before that, and in the clients, the loop ends the run (``Unsupported``).
 
+A loop is certain only by evidence that is the same on every host: equal registers, or a count of calls. A long
+computation might have ended on a faster host, so it ends the run without a verdict.
+
 The tracer's own clock is virtual, so real time is counted in timer ticks. A tick also unblocks the tracer if a SIGCHLD
 arrived just before the tracer began to wait for it.
 """
@@ -26,7 +29,7 @@ from harness.text.times import planned_span, span
 
 TICK_S = 0.02
 MAX_COMPUTE_S = 5.0
-"""Processor time that a thread may use between two system calls."""
+"""Processor time that a thread may use between two system calls, or half of ``virtual.processor_s`` if that is more."""
 MAX_COMPUTE_AFTER_LOOP_S = 1.0
 """The limit once the run has failed with an endless loop. Other nodes often have the same bug."""
 MAX_CALLS = 250_000
@@ -46,8 +49,9 @@ _SCHEDULING_CALLS = {NUMBERS[name] for name in ("futex", "sched_yield", "rt_sigr
 class Looping(Exception):
     """A node's thread is in an endless loop. ``what`` completes the sentence "the thread …"."""
 
-    def __init__(self, thread: Thread, what: str) -> None:
+    def __init__(self, thread: Thread, what: str, *, is_certain: bool) -> None:
         super().__init__(what)
+        self.is_certain = is_certain
         self.thread = thread
         self.what = what
 
@@ -86,7 +90,7 @@ class Watchdog:
         self.on_busy_calls: Callable[[Thread], None] = lambda thread: None
         """These two may raise an exception, which ends the run."""
         self._checked_second = 0
-        self._max_compute_s = MAX_COMPUTE_S
+        self._has_found_loop = False
         self._busy_since: dict[Thread, tuple[int, int]] = {}
         """For a thread that makes many calls without blocking: a recent virtual time, and its count of calls then."""
         self._ticks = 0
@@ -155,8 +159,11 @@ class Watchdog:
             self.each_second()
 
     def _abort_if_stuck(self, thread: Thread, stretch: _Stretch, usage: procfs.Stat) -> None:
-        if usage.processor_s - stretch.at_last_growth.processor_s > self._max_compute_s:
-            what = f"computed for {self._max_compute_s:g} s without a system call"
+        limit_s = max(MAX_COMPUTE_S, thread.machine.virtual.processor_s / 2)
+        if self._has_found_loop:
+            limit_s = MAX_COMPUTE_AFTER_LOOP_S
+        if usage.processor_s - stretch.at_last_growth.processor_s > limit_s:
+            what = f"computed for {limit_s:g} s without a system call"
             if thread.machine.virtual.busy_waits and is_java_launcher(thread.process):
                 what += ". If it busy-waits for another thread, start java with -Xbatch"
             elif thread.machine.virtual.processors > 1 and len(thread.process.threads) > 1:
@@ -164,7 +171,7 @@ class Watchdog:
                     ". Only one thread runs at a time, so if it busy-waits for another, try processors = (1,) in your "
                     "system"
                 )
-            self.report_loop(thread, what)
+            self.report_loop(thread, what, is_certain=self._has_found_loop)  # the run has its verdict then
         if stretch.asleep_ticks * TICK_S > STUCK_S:
             number = thread.proc_file("syscall").split()[0]
             name = NAMES.get(int(number), number.decode()) if number.isdigit() else "a page fault"
@@ -196,13 +203,13 @@ class Watchdog:
             what = f"made {MAX_CALLS:,} system calls within {planned_span(CALLS_WITHIN_NS)} of virtual time"
             self.report_loop(thread, f"{what}, the last of them {NAMES.get(thread.syscall, thread.syscall)}")
 
-    def report_loop(self, thread: Thread, what: str) -> NoReturn:
+    def report_loop(self, thread: Thread, what: str, *, is_certain: bool = True) -> NoReturn:
         """Raises Looping if the system is to blame. In a runtime that lacks a patch, a correct program may loop too."""
         is_system = thread.machine.is_node and not thread.process.from_hook
         if not self.load_has_begun or not is_system or self._runtimes.notes_about(thread.tid):
             self.abort_run(thread, what)
-        self._max_compute_s = MAX_COMPUTE_AFTER_LOOP_S
-        raise Looping(thread, what)
+        self._has_found_loop = True
+        raise Looping(thread, what, is_certain=is_certain)
 
     def abort_run(self, thread: Thread, what: str) -> NoReturn:
         try:

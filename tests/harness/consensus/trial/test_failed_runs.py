@@ -1,0 +1,132 @@
+"""A failure that only the trial sees is a finding, through every command."""
+
+import sys
+from pathlib import Path
+
+import pytest
+
+import harness
+from harness.backends.probe.abilities import why_no_virtual_time
+from harness.errors import UserError
+
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(why_no_virtual_time()), reason="virtual time")]
+
+NODE = """
+import socket, sys
+me, harm, first, *peers = sys.argv[1:]
+sock = socket.socket(type=socket.SOCK_DGRAM)
+sock.bind((me, 7000))
+sock.settimeout(0.2)
+log, told = [], 0
+while True:
+    try:
+        kind, *words = sock.recv(10000).decode().split()
+    except TimeoutError:
+        kind = "tick"
+    if kind == "value" and me != first:
+        sock.sendto(f"value {words[0]}".encode(), (first, 7000))
+    elif kind == "value" and words[0] not in log and not (harm == "stall" and log):
+        log.append(words[0])
+    elif kind == "log" and len(words) > len(log):
+        log = words
+    if me == first and kind != "log":
+        for peer in peers:
+            sock.sendto(" ".join(["log", *log]).encode(), (peer, 7000))
+    for instance in range(told, len(log)):
+        is_wrong = harm == "disagree" and me != first
+        print("learned", instance, "other" if is_wrong else log[instance], flush=True)
+        assert harm != "panic" or me == first or not instance, "broken invariant"
+        while harm == "loop" and instance > 3:  # only the second run of the trial gets so far
+            told += 1
+    told = len(log)
+"""
+SYSTEM = """
+import socket
+from pathlib import Path
+from harness import Consensus
+
+HERE = Path({folder!r})
+
+class Relay(Consensus):
+    nodes = 3
+    learned = {learned!r}
+    recovery_s = 3
+
+    def command(self, node, cluster):
+        harm = (HERE / "harm").read_text()
+        addresses = [peer.address for peer in cluster.nodes]
+        return [{python!r}, "-S", HERE / "node.py", node.address, harm, *addresses]
+
+    def submit(self, value, node, cluster):
+        with socket.socket(type=socket.SOCK_DGRAM) as sock:
+            sock.sendto(b"value " + value.encode(), (node.address, 7000))
+"""
+RULES = {"disagree": "agreement/", "panic": "crash/", "stall": "progress/"}
+
+
+def harmed_in_the_trial(folder, monkeypatch, harm, learned=r"learned (?P<instance>\d+) (?P<value>.*)"):
+    """A system file whose program is correct once the preparation is over."""
+    (folder / "node.py").write_text(NODE)
+    (folder / "harm").write_text(harm)
+    (folder / "relay.py").write_text(SYSTEM.format(folder=str(folder), python=sys.executable, learned=learned))
+    prepare = harness.api.running.prepare
+
+    def prepare_and_cure(*arguments):
+        preparation = prepare(*arguments)
+        (folder / "harm").write_text("none")
+        return preparation
+
+    monkeypatch.setattr("harness.api.running.prepare", prepare_and_cure)
+    return str(folder / "relay.py")
+
+
+@pytest.fixture(autouse=True)
+def _running_is_imported():
+    assert harness.run
+
+
+def run_once(system, store):
+    result = harness.run(system, backend="virtual", faults="none", duration="1s", store=store)
+    return result.verdict, result.directory
+
+
+def run_campaign(system, store):
+    options = {"runs": 1, "jobs": 1, "shrink_for": 0, "explain": False}
+    result = harness.simulate(system, faults="none", duration="1s", store=store, **options)
+    return result.verdict, Path(result.findings[0].directory) if result.findings else None
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("command", [run_once, run_campaign])
+@pytest.mark.parametrize("harm", RULES)
+def test_failure_in_the_trial_fails_the_command_and_replays(tmp_path, monkeypatch, harm, command):
+    verdict, directory = command(harmed_in_the_trial(tmp_path, monkeypatch, harm), tmp_path / "store")
+    assert verdict == "FAIL"
+    kept = harness.load(directory)
+    assert kept.violations[0].rule.startswith(RULES[harm])
+    assert str(directory) in kept.results.reproduce
+    (tmp_path / "harm").write_text(harm)
+    again = harness.run(plan=directory / "plan.json", backend="virtual", store=tmp_path / "again")
+    assert again.violations[0].rule == kept.violations[0].rule
+
+
+@pytest.mark.sampled
+def test_loop_that_only_the_trial_may_have_seen_keeps_the_search_from_a_pass(tmp_path, monkeypatch):
+    system = harmed_in_the_trial(tmp_path, monkeypatch, "loop")
+    result = harness.simulate(system, runs=3, jobs=1, duration="1s", store=tmp_path / "store")
+    assert result.verdict == "INCONCLUSIVE"
+    assert "crash/endless-loop" in result.sentence
+
+
+def test_unharmed_trial_leaves_no_run_behind(tmp_path, monkeypatch):
+    verdict, directory = run_once(harmed_in_the_trial(tmp_path, monkeypatch, "none"), tmp_path / "store")
+    assert verdict == "PASS"
+    assert [plan.parent for plan in (tmp_path / "store").glob("*/*/plan.json")] == [directory]
+
+
+@pytest.mark.sampled
+def test_mistaken_pattern_is_no_finding(tmp_path, monkeypatch):
+    system = harmed_in_the_trial(tmp_path, monkeypatch, "none", learned=r"chose (?P<instance>\d+) (?P<value>.*)")
+    with pytest.raises(UserError, match="in a run without faults"):
+        run_campaign(system, tmp_path / "store")
+    assert len(list((tmp_path / "store").glob("*/*/plan.json"))) == 1
