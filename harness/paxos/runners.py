@@ -132,14 +132,15 @@ def _attempt_of(plan: Plan, run: SimulatedRun) -> Attempt:
     violations = violations_of(run, checks)
     first = violations[0] if violations else None
     undecided = [check for check in checks if check.verdict is not Verdict.PASS and not check.not_tested]
-    remark = "; ".join(f"{check.name}: {check.summary}" for check in undecided) or run.remark
+    remark = "; ".join(f"{check.name}: {check.summary}" for check in undecided) or run.doubt or run.remark
+    verdict = worst([*(check.verdict for check in undecided), Verdict.INCONCLUSIVE if run.doubt else Verdict.PASS])
     return Attempt(
         rule=first.rule if first else "",
         sentence=first.sentence if first else remark,
         time_ns=first.time_ns if first else 0,
         operations=run.commands,
         violations=first_of_each_rule(violations),
-        verdict=Verdict.FAIL if first else worst([check.verdict for check in undecided]),
+        verdict=Verdict.FAIL if first else verdict,
         digest=run.digest,
         events=run.steps,
         reached=dict.fromkeys(run.situations, 1),

@@ -223,7 +223,7 @@ RULES = {
     ),
     "outage/starved": Rule(
         "an outage",
-        "in real time, other programs kept the nodes from the processor",
+        "in real time, other programs kept the nodes from the processor, or the host's disk held them up",
         is_inconclusive=True,
     ),
     "outage/refused-call": Rule(

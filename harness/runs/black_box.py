@@ -163,9 +163,9 @@ class BlackBoxProcedure:
         limit_ns = int(self._system.start_timeout_s * SECOND)
         if forming.has_struck:
             limit_ns += self._run.plan.settle_ns
-        self._run.wait_until(self._set_up.settled, limit_ns)
+        _, starvation = self._run.wait_for_recovery(self._set_up.settled, limit_ns)
         if forming.has_struck and (unready := self._set_up.unready_nodes()):
-            self._run.note(not_formed.NOTE, tuple(unready), {"states": unready, "limit_ns": limit_ns})
+            self._run.note(not_formed.NOTE, tuple(unready), {"states": unready, "limit_ns": limit_ns} | starvation)
             self._run.abandoned = True
             return
         if self._run.supervisor:

@@ -41,7 +41,7 @@ from harness.runs.opened_files import with_opened_files
 from harness.runs.progress import Progress, ServedDuringFaults, Status
 from harness.runs.run_secrets import scrub_keeping_verdict, scrub_opened_files, secrets_of_run
 from harness.runs.scheduling import check_supported, scheduler_for
-from harness.runs.stall_detector import StallDetector
+from harness.runs.stall_detector import StallDetector, StarvationLog
 from harness.runs.stored_code import remember_code
 from harness.runs.supervisor import Supervisor
 from harness.runs.variables import with_variables
@@ -302,6 +302,7 @@ class Run:
         self.backend = backend.load().open(plan, directory, data, self.note)
         self.names = tuple(view.name for view in self.backend.agents())
         self.watchdog = Watchdog(self.backend)
+        self._starvation = StarvationLog(self.backend)
         self._stall_detector = None if backend.deterministic else _stall_detector(self.backend)
         self.scheduler = scheduler_for(plan, self.backend, self.record, adaptive, lambda: self._served.seen, directory)
         self._procedure = procedure(self)
@@ -526,8 +527,9 @@ class Run:
     def _stop(self) -> None:
         self.phase = "stop"
         self.backend.send_to_clients("finish")
-        if self._stall_detector is not None and self._stall_detector.stalls:
-            self.note(HOST_STALLS, (), {"stalls": list(self._stall_detector.stalls)})
+        if self._stall_detector is not None and (self._stall_detector.stalls or self._starvation.increases):
+            evidence = {"stalls": list(self._stall_detector.stalls), "starved": self._starvation.increases}
+            self.note(HOST_STALLS, (), evidence)
         self.note("network", (), self.backend.network())
         self._procedure.stop()
 
@@ -576,6 +578,7 @@ class Run:
         step = self.supervisor.step if self.supervisor else self.step_backend
         step(max(0, longest_ns))
         self.watchdog.beat()
+        self._starvation.sample()
         if self.interrupted and not self._interrupt_seen:
             raise _Interrupted
         if self._progress is not None and (now_ns := self.backend.record_ns()) >= self._next_progress_ns:

@@ -64,3 +64,21 @@ class StallDetector:
                 wait_ns = total_ns - before_ns.get(pid, total_ns)
                 if wait_ns >= MIN_STALL_NS:
                     self.stalls.append((now_ns - wait_ns, now_ns, node))
+
+
+class StarvationLog:
+    """Records when the host held the nodes up, if the backend measures that with its optional method ``starved_ns``."""
+
+    def __init__(self, backend: object) -> None:
+        self.increases: list[tuple[int, int]] = []
+        """(time on CLOCK_MONOTONIC, how long the nodes were held up since the sample before)."""
+        self._total_ns: Callable[[], int] | None = getattr(backend, "starved_ns", None)
+        self._before_ns: int | None = None
+
+    def sample(self) -> None:
+        if self._total_ns is None:
+            return
+        total_ns = self._total_ns()
+        if self._before_ns is not None and total_ns - self._before_ns >= MIN_LATENESS_NS:
+            self.increases.append((time.monotonic_ns(), total_ns - self._before_ns))
+        self._before_ns = total_ns

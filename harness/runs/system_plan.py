@@ -14,10 +14,11 @@ from msgspec.structs import replace
 
 from harness.errors import UserError
 from harness.own_files import is_own_file
+from harness.runs.opened_files import planned_cluster
 from harness.system_kind import kind_declared_by, kind_for
 from harness.systems.launching.container import image_digests
 from harness.systems.loading import from_plan
-from harness.systems.loading.declared import must_have_quorums
+from harness.systems.loading.declared import must_have_quorums, quorums_of
 from harness.systems.loading.find import load, must_have_packages, named, parse_settings
 from harness.systems.loading.hooks import default_nodes, default_workload, node_roles, other_sizes, trusted_names
 from harness.systems.planned_load import PlannedLoad
@@ -251,7 +252,7 @@ def _with_strategy(base: Plan, asked: PlanOptions) -> Plan:
         settle_ns=base.settle_ns,
         workload=base.workload,
     )
-    plan = generate(asked.strategy, seed, frame)
+    plan = _with_fair_heal(generate(asked.strategy, seed, frame))
     tests_first_boot = not base.durable_first_boot and stream(f"{seed}/first boot")() < FIRST_BOOT_SHARE
     plan = replace(plan, durable_first_boot=not tests_first_boot)
     if plan.storm is not None:
@@ -264,6 +265,17 @@ def _with_strategy(base: Plan, asked: PlanOptions) -> Plan:
     if asked.virtual:
         plan = replace(plan, virtual=_virtual(plan, load(used)))
     return plan
+
+
+def _with_fair_heal(plan: Plan) -> Plan:
+    """A minority stays broken after the faults only if the system promises to do without it."""
+    if plan.heal == "all":
+        return plan
+    system = from_plan.system_of(plan)
+    quorums = quorums_of(system, planned_cluster(plan, system)) if system.quorum_sizes else []
+    minority = (plan.cluster.nodes - 1) // 2
+    can_spare_minority = bool(quorums) and all(len(nodes) - minority >= size for nodes, size in quorums)
+    return plan if system.failover_s and can_spare_minority else replace(plan, heal="all")
 
 
 def _storm(plan: Plan, asked: PlanOptions) -> Plan:

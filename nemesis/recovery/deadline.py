@@ -1,6 +1,6 @@
 """The time limit for a recovery.
 
-Time in which other programs kept the nodes off the processor does not count against it.
+Time in which other programs kept the nodes off the processor, or the host's disk held them up, does not count against it.
 """
 
 from collections.abc import Callable

@@ -40,7 +40,7 @@ from harness.backends.boxes.log_tap import why_untapped
 from harness.backends.boxes.members import BoxedNode
 from harness.backends.boxes.messages import ClockStarted, ListSites, NodeSetup, Request, ResetNetwork, Setup, Watch
 from harness.backends.boxes.node import write_files
-from harness.backends.boxes.starvation import StarvationMeter, ThreadTimes, thread_times
+from harness.backends.boxes.starvation import StarvationMeter, ThreadTimes, thread_times, waits_for_disk
 from harness.backends.client_processes import ClientProcesses, Helper, pending_reports
 from harness.backends.contract import BackendError, BlackBoxBackend, CannotRun, Note, WatchedEvent
 from harness.backends.exits import EXIT_OUTPUT_LINES
@@ -125,7 +125,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         self._plain_folders = PlainFolders(plain, plan.virtual.disk_mb << 20)
         self._memory = MemoryLimit([node.name for node in nodes], self.processes, plan.virtual.memory_mb)
         self._host: BoxHost | None = None
-        self.starved_ns = StarvationMeter(self._thread_times).total_ns
+        self.starved_ns = StarvationMeter(self._thread_times, self._waits_for_host_disk).total_ns
 
         forked = ChildFaults(self._nodes, self._faults, self.listen, self._unblocked, self.note)
         self.children = forked.children
@@ -592,6 +592,11 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         """A disk server counts as a process of its node, which waits for it in every file operation."""
         servers = self._host.disk_pids if self._host else {}
         return [thread_times([*self.processes(node.name), *servers.get(node.id, ())]) for node in self._nodes]
+
+    def _waits_for_host_disk(self) -> bool:
+        """A node with a disk server also waits for injected delays, so only that server counts."""
+        servers = self._host.disk_pids if self._host else {}
+        return any(waits_for_disk(servers.get(node.id) or self.processes(node.name)) for node in self._nodes)
 
     def files_outside_disk(self, name: str) -> dict[str, Path]:
         return written_files(self._root_pid(), self._folders.scratch / name)

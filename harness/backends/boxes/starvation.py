@@ -1,6 +1,6 @@
-"""Measures how long other programs on this machine keep the nodes off the processor.
+"""Measures how long other programs on this machine keep the nodes off the processor, or the host's disk holds them up.
 
-The figures come from the kernel's ``schedstat`` files.
+The waits for a processor come from the kernel's ``schedstat`` files. Those for the disk are estimated from samples.
 """
 
 import os
@@ -16,8 +16,9 @@ ThreadTimes = Mapping[str, tuple[int, int]]
 
 
 class StarvationMeter:
-    def __init__(self, sample: Callable[[], list[ThreadTimes]]) -> None:
+    def __init__(self, sample: Callable[[], list[ThreadTimes]], is_waiting_for_disk: Callable[[], bool]) -> None:
         self._sample = sample
+        self._is_waiting_for_disk = is_waiting_for_disk
         self._sampled_ns = 0
         self._total_ns = 0
         self._before: ThreadTimes = {}
@@ -28,7 +29,10 @@ class StarvationMeter:
         elapsed_ns = now_ns - self._sampled_ns
         if elapsed_ns >= SAMPLE_NS:
             nodes = self._sample()
-            self._total_ns += starved_ns(self._before, nodes, elapsed_ns, len(os.sched_getaffinity(0)))
+            if self._is_waiting_for_disk():
+                self._total_ns += min(elapsed_ns, 2 * SAMPLE_NS)  # a sample says nothing about a longer time
+            else:
+                self._total_ns += starved_ns(self._before, nodes, elapsed_ns, len(os.sched_getaffinity(0)))
             self._before = {thread: times for node in nodes for thread, times in node.items()}
             self._sampled_ns = now_ns
         return self._total_ns
@@ -50,6 +54,16 @@ def starved_ns(before: ThreadTimes, nodes: list[ThreadTimes], elapsed_ns: int, p
     longest_wait_ns = min(max(waited_ns), elapsed_ns)  # the waits of a node's threads may overlap
     own_share = ran_ns / (processors * elapsed_ns)
     return max(0, int(longest_wait_ns * (1 - own_share)))
+
+
+def waits_for_disk(pids: Iterable[int]) -> bool:
+    """Whether a thread of these processes is in an uninterruptible sleep."""
+    for pid in pids:
+        for tid in procfs.threads(pid):
+            with suppress(OSError):  # it has ended
+                if procfs.stat(pid, tid).thread_state == procfs.DISK_SLEEP:
+                    return True
+    return False
 
 
 def thread_times(pids: Iterable[int]) -> ThreadTimes:

@@ -12,6 +12,7 @@ from harness.checkers.case import Case
 from harness.checkers.recording import Recording
 from harness.record.results import Violation
 from harness.text.times import planned_span
+from nemesis.recovery.deadline import STARVED
 
 NOTE = "not_formed"
 """Its evidence has the ``states`` of the nodes that were not ready, and the ``limit_ns`` of the wait."""
@@ -20,6 +21,8 @@ RULE = "recovery/not-formed"
 
 def unready_nodes(case: Case) -> Iterator[Violation]:
     for row in notes(case, NOTE):
+        if STARVED in row.evidence:
+            return
         run = Recording(case)
         for source, state in row.evidence["states"].items():
             text = (

@@ -18,7 +18,7 @@ Rules
 * recovery/node-lost: every node answers the final reads within `recovery_s`, or refuses them while other nodes answer.
 
 An outage that the harness has caused is no violation, and makes the check inconclusive: the nodes were starved of the
-processor, the load swamped them, or the files of a majority were damaged.
+processor or the disk, the load swamped them, or the files of a majority were damaged.
 """
 
 from collections import Counter
@@ -54,6 +54,7 @@ from harness.checkers.blackbox.stuck_operations import stuck_operations
 from harness.checkers.case import Case, conclude
 from harness.checkers.outages import service_return
 from harness.record.excuses import Excuse, in_one_run
+from harness.record.outage_causes import HOST_STALLS
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.record.rows import NO_NODE
 from harness.text.lists import joined
@@ -64,6 +65,8 @@ from nemesis.recovery.verification import DEAD_CONNECTIONS, FAILED
 
 NAME = "recovery"
 ABOUT = "After the faults, every kind of operation succeeds again and every node is back, within the recovery time."
+NOTABLE_STARVATION = 0.1
+"""The share of a time limit for which the host may hold up the nodes, before a stall no longer counts."""
 
 # How far a node got with the final reads, as the record spells it. Any other state is the node's last error.
 _ALL_ANSWERED = "answered"
@@ -76,6 +79,8 @@ def check(case: Case) -> CheckResult:
     """The harness did the waiting during the run. This reads its notes, which ``facts.py`` describes."""
     if unready := list(not_formed.unready_nodes(case)):
         return conclude(NAME, ABOUT, case, ("end",), unready, "")
+    if notes(case, not_formed.NOTE) and (starved := next(iter(starvation(case)), None)):
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, starved.example, about=ABOUT, excused=in_one_run([starved]))
     if case.healed_ns is None:
         return CheckResult(
             NAME, Verdict.INCONCLUSIVE, "the record does not show when the faults were healed", about=ABOUT
@@ -99,14 +104,16 @@ def check(case: Case) -> CheckResult:
     failed = [row for row in verified if row.evidence["outcome"] == FAILED]
     stuck = [violation for row in failed for violation in stuck_operations(case, row)]
     lost, excused = _lost_nodes(case, bound_s)
-    stalls = stalled_majority.stalls(case)
+    stalls, doubts = _without_slow_host(case, stalled_majority.stalls(case))
     unwritable, excused_keys = unwritable_keys.find(case)
     excused += excused_keys
     outages = [*stalls, *stuck, *_no_progress(case, bound_s), *lost, *unwritable, *_stalled_consumers(case, bound_s)]
     outages += excused_outages.unearned(case)
-    outages = outages or quiet_stalls.first_stall(case, case.healed_ns)
+    if not outages:
+        outages, quiet_doubts = _without_slow_host(case, quiet_stalls.first_stall(case, case.healed_ns))
+        doubts += quiet_doubts
     violations = list(ended_nodes(case))
-    doubts = list(starvation(case))
+    doubts += starvation(case)
     first_outage_ns = min((outage.time_ns for outage in outages), default=0)
     cause = _caused_by_harness(case, first_outage_ns) if outages else None
     if cause:
@@ -152,12 +159,31 @@ def excuse_for_damage(case: Case, time_ns: int) -> Excuse | None:
 
 def starvation(case: Case) -> Iterable[Excuse]:
     for starved in (row.evidence[STARVED] for row in case.faults if STARVED in row.evidence):
-        text = (
-            f"the machine is overloaded: the system had not recovered after {instant(starved['waited_ns'])}, but "
-            f"its nodes spent {instant(starved['starved_ns'])} of that waiting for a processor; repeat the run "
-            "with less load, or use `torture simulate`"
-        )
-        yield Excuse("outage/starved", text)
+        yield _starved(starved["waited_ns"], starved["starved_ns"])
+
+
+def _without_slow_host(case: Case, stalls: Iterable[Violation]) -> tuple[list[Violation], list[Excuse]]:
+    """The run did not wait for these stalls to end, so it could not extend their limit while the nodes were starved."""
+    increases = [pair for row in notes(case, HOST_STALLS) for pair in row.evidence.get("starved", ())]
+    limit_ns = case.plan.settle_ns
+    certain = []
+    doubts = []
+    for stall in stalls:
+        starved_ns = sum(more_ns for time_ns, more_ns in increases if 0 <= stall.time_ns - time_ns <= limit_ns)
+        if starved_ns > NOTABLE_STARVATION * limit_ns:
+            doubts.append(_starved(limit_ns, starved_ns))
+        else:
+            certain.append(stall)
+    return certain, doubts
+
+
+def _starved(waited_ns: int, starved_ns: int) -> Excuse:
+    text = (
+        f"the machine is overloaded: the system had not recovered after {instant(waited_ns)}, but its nodes spent "
+        f"{instant(starved_ns)} of that waiting for a processor or the host's disk; repeat the run with less load, or "
+        "use `torture simulate`"
+    )
+    return Excuse("outage/starved", text)
 
 
 def _slow_consumers(case: Case) -> str:

@@ -16,6 +16,7 @@ from harness.checkers.agreed_log import Chosen, Learner, Value
 from harness.checkers.case import Case
 from harness.checkers.recorded import linearizable
 from harness.paxos.checkers.registry import SIMULATED
+from harness.paxos.checkers.unfair_plans import UNFAIR_PLAN
 from harness.paxos.checkers.violations import problems_as_violations
 from harness.paxos.oracles.events import Floor, LastSlot, Outcome, Started, Unused
 from harness.paxos.oracles.oracle import handlers_of
@@ -188,7 +189,12 @@ def _final_position_rows(ledger: Ledger) -> dict[Learner, AgentEvents]:
     }
 
 
-def check_end_of_run(case: Case) -> list[Violation]:
-    """Run the final checks. Nothing is lost in memory, so a missing row is a violation."""
+def judge_end_of_run(case: Case) -> tuple[list[Violation], str]:
+    """Run the final checks. Nothing is lost in memory, so a missing row is a violation.
+
+    Also returns why a stall was put down to the plan, if one was.
+    """
     checks = CHECKS if case.plan.cluster.reads == "log" else (*CHECKS, linearizable.check)
-    return [violation for check in checks for violation in check(case).violations] + problems_as_violations(case)
+    results = [check(case) for check in checks]
+    violations = [violation for result in results for violation in result.violations] + problems_as_violations(case)
+    return violations, next((result.summary for result in results if result.stats.get(UNFAIR_PLAN)), "")

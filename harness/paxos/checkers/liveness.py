@@ -10,7 +10,8 @@
   below a decided one, and logs are compacted as the snapshots allow.
 
 The result is INCONCLUSIVE if the test machine failed (a disk that is really full, an external kill), or if faults
-destroyed the disks of a majority of the voters.
+destroyed the disks of a majority of the voters. So it is if only clients went unserved, under a plan that leaves no time
+for recovery or overloads the cluster (``unfair_plans.py``).
 
 If the power of all nodes is cut at the end, the time for convergence counts from their restart. Learners whose log was
 damaged by a planned fault may refuse to start, and are excused.
@@ -34,6 +35,8 @@ Rules
 
 from collections.abc import Iterable
 
+from msgspec.structs import replace
+
 from harness.checkers.calls import Call
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
@@ -49,6 +52,7 @@ from harness.paxos.checkers.crashes import (
 )
 from harness.paxos.checkers.log_growth import uncompacted_logs
 from harness.paxos.checkers.positions import final_positions
+from harness.paxos.checkers.unfair_plans import SETTLED_TIMEOUTS, UNFAIR_PLAN, unfairness
 from harness.record.availability import READS
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.record.rows import TIMED_OUT, Operation, client_name
@@ -61,14 +65,14 @@ CallId = tuple[int, int]
 CallsByClient = dict[int, list[Call]]
 
 NAME = "liveness"
-SETTLED_TIMEOUTS = 10
-"""Election timeouts after the heal within which the leadership must have settled."""
 ALL_REFUSED = "no leader took it"
 """The error of an operation whose every attempt was refused."""
 EXPIRED = "session expired"
 """The error of an operation whose session the cluster no longer knew."""
 STUCK_WRITES = 3
 """The fewest failed writes that count as stuck. Fewer may have unrelated causes."""
+_RULES_OF_LOAD = ("liveness/no-progress", "liveness/writes-stuck", "liveness/given-up", "liveness/unsettled")
+"""The other rules are about the final state, for which the simulator waits without load."""
 ABOUT = (
     "Within the plan's settle time after the faults are healed, every client makes progress and all learners converge."
 )
@@ -123,6 +127,9 @@ def check(case: Case) -> CheckResult:
     has_waited_for_all = not case.clients and bool(case.notes("settled"))
     coverage = all_of(case.plan.workload.clients if has_waited_for_all else len(calls_by_client), "clients")
     result = conclude(NAME, ABOUT, case, ("decided", "history", "end"), violations, summary, stats, coverage=coverage)
+    is_about_load = bool(result.violations) and all(one.rule in _RULES_OF_LOAD for one in result.violations)
+    if is_about_load and (unfair := unfairness(case, healed_ns)):
+        return excused(replace(result, stats=result.stats | {UNFAIR_PLAN: True}), unfair)
     return excused(result, lost_majority(case) + failed_disks(case) + killed_by_others(case, since_ns=healed_ns))
 
 

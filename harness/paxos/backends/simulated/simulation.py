@@ -25,7 +25,7 @@ from harness.paxos.backends.simulated.orders.cluster import OrderedCluster
 from harness.paxos.backends.simulated.orders.player import StepPlayer
 from harness.paxos.backends.simulated.processor import KB
 from harness.paxos.checkers import end_of_run
-from harness.paxos.checkers.liveness import SETTLED_TIMEOUTS
+from harness.paxos.checkers.unfair_plans import time_to_settle_ns
 from harness.record.results import Violation
 from harness.record.rows import UNPLANNED, FaultEvent
 from harness.record.safety import safety_first
@@ -65,6 +65,8 @@ class SimulatedRun(msgspec.Struct):
     """The number of slots in which the learners were compared; 0 without oracles."""
     service_return: str = ""
     """Whether the service returned to its earlier level, or why that was not judged; empty if it does not apply."""
+    doubt: str = ""
+    """Why a stall does not count as a violation; empty if there was none."""
 
 
 class Simulation:
@@ -83,6 +85,7 @@ class Simulation:
         self.healed_ns = 0
         self._parts = options.get("parts")
         self._service_return = ""
+        self._doubt = ""
 
     @property
     def steps(self) -> int:
@@ -140,6 +143,7 @@ class Simulation:
             unstarted=self.clients.unstarted.notes(self.loop.now_ns),
             slots=observer.oracles.compared_slots(),
             service_return=self._service_return,
+            doubt=self._doubt,
         )
 
     def _run(self) -> None:
@@ -174,7 +178,18 @@ class Simulation:
 
         self._await_convergence(furthest, self.loop.now_ns + self.plan.settle_ns)
         self._await_catch_up()
+        self._make_up_for_short_wait(furthest)
         self._check_convergence()
+
+    def _make_up_for_short_wait(self, furthest: int) -> None:
+        """Learners that are still behind get as long as the leadership has to settle, even if ``settle_ns`` is shorter."""
+        missing_ns = time_to_settle_ns(self.plan) - self.plan.settle_ns
+        if missing_ns <= 0:
+            return
+        target = max([furthest, *self.observer.ledger.log])
+        if set(self._applied().values()) != {target}:
+            self._await_convergence(target, self.loop.now_ns + time_to_settle_ns(self.plan))
+            self._await_catch_up()
 
     def _run_load_with_faults(self) -> None:
         for process in self.processes:
@@ -337,7 +352,7 @@ class Simulation:
 
         That takes a leader, so they get as long as the leadership has to settle, even if ``settle_ns`` is shorter.
         """
-        settled_ns = self.healed_ns + SETTLED_TIMEOUTS * self.plan.timing.election_timeout_ns
+        settled_ns = self.healed_ns + time_to_settle_ns(self.plan)
         if self._not_rejoined() and self.loop.now_ns < settled_ns:
             self.loop.run_until(settled_ns)
         for name in self._not_rejoined():
@@ -377,7 +392,7 @@ class Simulation:
         case = end_of_run.case_of(
             self.plan, self.observer.ledger, self.observer.history, self.nemesis.faults, self.clients.places
         )
-        self.endings = end_of_run.check_end_of_run(case)
+        self.endings, self._doubt = end_of_run.judge_end_of_run(case)
 
     def _stop(self) -> None:
         for process in self.processes:

@@ -9,7 +9,7 @@ from math import inf
 from harness.checkers.outages.service_return import lingering_ns
 from harness.paxos.backends.simulated.commit_time import CommitTime, Route
 from harness.paxos.backends.simulated.faults import SimulatedNemesis
-from harness.paxos.checkers.liveness import SETTLED_TIMEOUTS
+from harness.paxos.checkers.unfair_plans import SETTLED_TIMEOUTS
 from harness.text.lists import joined
 from harness.text.times import instant, span
 from nemesis.plan import Plan

@@ -6,7 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.backends.boxes.starvation import starved_ns, thread_times
+from harness.backends.boxes.starvation import SAMPLE_NS, StarvationMeter, starved_ns, thread_times
+from harness.runs.stall_detector import StarvationLog
 from nemesis.backend_interface import AgentView
 from nemesis.recovery.deadline import MAX_EXTENSION, STARVED
 from nemesis.recovery.verification import FAILED, SKIPPED, Verification
@@ -49,3 +50,15 @@ def test_verification_fails_only_after_the_nodes_had_their_full_time(starved_sha
         now_ns += 10
     assert (evidence["took_ns"], evidence["outcome"]) == (waits_ns, outcome)
     assert (STARVED in evidence) == (outcome == SKIPPED)
+
+
+@pytest.mark.parametrize("is_waiting", [True, False], ids=["slow disk", "hung node"])
+def test_wait_for_the_hosts_disk_counts_and_is_recorded(monkeypatch, is_waiting):
+    now_ns = 10**12
+    monkeypatch.setattr("time.monotonic_ns", lambda: now_ns)
+    meter = StarvationMeter(lambda: [{"1": (0, 0)}], lambda: is_waiting)
+    log = StarvationLog(SimpleNamespace(starved_ns=meter.total_ns))
+    for _ in range(5):
+        log.sample()
+        now_ns += SAMPLE_NS
+    assert sum(more_ns for _, more_ns in log.increases) == (4 * SAMPLE_NS if is_waiting else 0)

@@ -2,8 +2,9 @@
 
 import pytest
 
+from harness.record.outage_causes import HOST_STALLS
 from tests.guilty_twins import guilty_twin
-from tests.harness.checkers.blackbox.recordings import NODES, Run
+from tests.harness.checkers.blackbox.recordings import NODES, ZERO_NS, Run
 
 RECOVERY_NS = 5 * 10**9
 
@@ -69,3 +70,19 @@ def test_pause_of_the_load_is_no_stall(tmp_path):
     for at in (1, 2, 18, 19):
         run.op(at, "n1", "write", f"v{at}0", outcome="info")
     assert run.rules("recovery") == []
+
+
+@pytest.mark.parametrize(
+    ("starved_at_s", "rules"),
+    [
+        pytest.param([3, 4, 5], [], id="the host held up the restart"),
+        pytest.param([3], ["recovery/no-progress"], id="only for a moment"),
+        pytest.param([0, 1, 18, 19], ["recovery/no-progress"], id="at another time"),
+    ],
+)
+@guilty_twin("outage/starved")
+def test_stall_on_a_slow_host_is_no_violation(tmp_path, starved_at_s, rules):
+    run = stalled(tmp_path)
+    run.note(24, HOST_STALLS, stalls=[], starved=[(ZERO_NS + second * 10**9, 400_000_000) for second in starved_at_s])
+    assert run.rules("recovery") == rules
+    assert run.check("recovery").verdict == ("FAIL" if rules else "INCONCLUSIVE")

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from harness.paxos.checkers.end_of_run import Ledger, case_of, check_end_of_run
+from harness.paxos.checkers.end_of_run import Ledger, case_of, judge_end_of_run
 from harness.paxos.checkers.log_growth import LARGE_STATE_BYTES
 from harness.record.results import Violation
 from harness.record.rows import Command, FaultEvent, Operation
@@ -52,7 +52,8 @@ class Run:
         return {violation.rule for violation in self.violations_under(plan)}
 
     def violations_under(self, plan: Plan) -> list[Violation]:
-        return check_end_of_run(case_of(plan, self.ledger, self.history, self.faults, {CLIENT: 0}))
+        violations, _ = judge_end_of_run(case_of(plan, self.ledger, self.history, self.faults, {CLIENT: 0}))
+        return violations
 
 
 @pytest.fixture
