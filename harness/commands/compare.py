@@ -104,7 +104,7 @@ def command(
         result = compare_recorded(base, base_record, head, head_record, hard_wall=options["hard_wall"])
     else:
         options["plans"] = options["plans"] or PLANS
-        result = compare_revisions(base, head, Path.cwd(), duration_ns=duration_ns, say=progress, **options)
+        result = compare_revisions(base, head, Path.cwd(), duration_ns=duration_ns, say=progress, store=out, **options)
     exit_code = finish(result, out, as_json, "--out")
     with suppress(OSError):  # ``finish`` has reported a full disk
         list_outputs(out, OUTPUTS)

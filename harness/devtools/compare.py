@@ -23,9 +23,11 @@ from harness.errors import HarnessFault, UserError
 from harness.record import state_file
 from harness.record.figures import WallFigures
 from harness.record.results import Results, read_results
+from harness.record.store import LATEST, new_run_directory
 from harness.regression.decision import compare_virtual, compare_wall
 from harness.regression.gate import PLANS, SALTS, Baseline, read_baseline, read_plans
 from harness.regression.result import Broken, Comparison, GateResult
+from harness.runs.checking import move_run
 from harness.text.times import span
 from nemesis.plan import SECOND, Disk, Plan, Workload, encode_plan
 from nemesis.strategies.torture import TIMING
@@ -65,14 +67,18 @@ def compare_revisions(
     hard_wall: bool = False,
     jobs: int = 1,
     say: Say = lambda text: None,
+    store: Path | None = None,
 ) -> GateResult:
-    """Run the revisions ``base`` and ``head`` and compare them. Raises UserError if either cannot be run."""
+    """Run the revisions ``base`` and ``head`` and compare them. Raises UserError if either cannot be run.
+
+    A real run that breaks a rule is kept in ``store``, since its plan may not fail again.
+    """
     with (
         checked_out(base, repository) as before,
         checked_out(head, repository) as after,
         tempfile.TemporaryDirectory(prefix="torture-compare-") as scratch,
     ):
-        comparer = _Comparer(before, after, Path(scratch), say)
+        comparer = _Comparer(before, after, Path(scratch), say, store)
         try:
             if virtual:
                 comparer.in_virtual_time(plans, salts, jobs)
@@ -86,7 +92,8 @@ def compare_revisions(
 class _Comparer:
     """Runs two revisions, and collects the findings in ``result``."""
 
-    def __init__(self, base: Revision, head: Revision, scratch: Path, say: Say) -> None:
+    def __init__(self, base: Revision, head: Revision, scratch: Path, say: Say, store: Path | None) -> None:
+        self._store = store
         self._base = base
         self._head = head
         self._scratch = scratch
@@ -137,6 +144,8 @@ class _Comparer:
             self._say(f"pair {number} of {pairs}: {order[0].name}, {order[1].name}")
             for revision in order:
                 outcome = real_run(revision, plan, self._scratch)
+                if isinstance(outcome, Broken):
+                    outcome = self._with_kept_run(outcome)
                 if isinstance(outcome, WallFigures):
                     figures[revision].append(outcome)
                 elif revision is head and isinstance(outcome, Broken):
@@ -146,6 +155,15 @@ class _Comparer:
                     self._unknown.append(f"a real run of {revision.name} failed: {_describe(outcome)}")
                     return
         self._comparisons.append(compare_wall(figures[base], figures[head], hard=hard))
+
+    def _with_kept_run(self, broken: Broken) -> Broken:
+        record = self._scratch / "store" / LATEST
+        if self._store is None or not record.is_dir():
+            return broken
+        directory = new_run_directory(self._store, "failed", 0)
+        directory.rmdir()
+        move_run(record.resolve(), directory)
+        return replace(broken, run_directory=str(directory))
 
 
 def real_run(revision: Revision, plan: Path, store: Path) -> WallFigures | Broken | str:
@@ -167,7 +185,10 @@ def _error_of(answer: Answer) -> str:
 
 
 def _describe(failure: Broken | str) -> str:
-    return failure if isinstance(failure, str) else f"{failure.rule}: {failure.sentence}"
+    if isinstance(failure, str):
+        return failure
+    where = f" (see {failure.run_directory})" if failure.run_directory else ""
+    return f"{failure.rule}: {failure.sentence}{where}"
 
 
 def figures_of(metrics: dict[str, Any]) -> WallFigures:

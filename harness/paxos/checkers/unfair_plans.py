@@ -29,15 +29,19 @@ def unfairness(case: Case, healed_ns: int) -> list[str]:
         given, needed = planned_span(plan.settle_ns), planned_span(time_to_settle_ns(plan))
         return [f"the plan leaves {given} after the heal, but a recovery may take {needed} (raise settle_ns)"]
     if _is_saturated(case, healed_ns):
-        return ["the cluster decided slots as fast as the plan's links and window allow (lower the load)"]
+        return ["the cluster decided new commands as fast as the plan's links and window allow (lower the load)"]
     return []
 
 
 def _is_saturated(case: Case, healed_ns: int) -> bool:
-    """Whether it was, in each half of the time from the first decision after the heal. A hung cluster is not."""
+    """Whether it was, in each half of the time from the first decision after the heal.
+
+    Only slots with a new command count. A cluster that fills its log with duplicates or no-ops has overloaded itself.
+    """
     plan = case.plan
     end_ns = healed_ns + plan.settle_ns
-    decided_ns = [chosen.time_ns for chosen in case.log.values() if healed_ns <= chosen.time_ns <= end_ns]
+    useful = {entry.slot: entry.chosen.time_ns for entry in case.executions}
+    decided_ns = [time_ns for time_ns in useful.values() if healed_ns <= time_ns <= end_ns]
     begin_ns = min(decided_ns, default=end_ns)
     half_ns = (end_ns - begin_ns) // 2
     if half_ns < plan.settle_ns // 4:

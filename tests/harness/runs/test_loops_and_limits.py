@@ -56,7 +56,7 @@ def test_loop_that_spins_is_a_finding_at_the_function_that_loops(tmp_path):
     (tmp_path / "loop.c").write_text(LOOP.replace("long round = 0;; round++) add(round", ";;) add(0"))
     subprocess.run(["gcc", "-g", "-o", "loop", "loop.c"], cwd=tmp_path, check=True)
     server = f"after_first_write()\nos.system({str(tmp_path / 'loop')!r})"
-    plan = plan_with(tmp_path, server, "excluded_faults = ('power',)", duration_ns=60 * SECOND, rate=2.0)
+    plan = plan_with(tmp_path, server, "excluded_faults = ('power',)", duration_ns=200 * SECOND, rate=0.5)
     failed = RecordedRunner("virtual").attempt(plan, tmp_path)
     assert failed.verdict == "FAIL"
     assert "n1 hung in recover (loop.c:5)" in failed.sentence

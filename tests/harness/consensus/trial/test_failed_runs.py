@@ -17,12 +17,15 @@ me, harm, first, *peers = sys.argv[1:]
 sock = socket.socket(type=socket.SOCK_DGRAM)
 sock.bind((me, 7000))
 sock.settimeout(0.2)
-log, told = [], 0
+log, told, silent = [], 0, 0
 while True:
     try:
         kind, *words = sock.recv(10000).decode().split()
     except TimeoutError:
         kind = "tick"
+    silent = 0 if kind == "log" or me == first else silent + (kind == "tick")
+    while harm == "loop" and log and silent > 10:  # only the second run of the trial cuts a node off
+        silent += 1
     if kind == "value" and me != first:
         sock.sendto(f"value {words[0]}".encode(), (first, 7000))
     elif kind == "value" and words[0] not in log and not (harm == "stall" and log):
@@ -36,8 +39,6 @@ while True:
         is_wrong = harm == "disagree" and me != first
         print("learned", instance, "other" if is_wrong else log[instance], flush=True)
         assert harm != "panic" or me == first or not instance, "broken invariant"
-        while harm == "loop" and instance > 3:  # only the second run of the trial gets so far
-            told += 1
     told = len(log)
 """
 SYSTEM = """
