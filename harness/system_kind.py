@@ -13,6 +13,7 @@ lazy from pathlib import Path
 lazy from harness.api.planning import TaskMaker
 lazy from harness.checkers.case import Case
 lazy from harness.checkers.outages.attribution import Witness
+lazy from harness.checkers.properties import Demands
 lazy from harness.consensus.clients import submissions
 lazy from harness.consensus.kind import CONSENSUS, CONSENSUS_WITH_CLIENTS
 lazy from harness.consensus.system import Consensus
@@ -157,6 +158,10 @@ class SystemKind(ABC):
     @abstractmethod
     def check(self, case: Case) -> Sequence[CheckResult]:
         """Run its checkers on a recorded run."""
+
+    @abstractmethod
+    def demands(self, case: Case) -> Demands:
+        """Which checks must supply the evidence for each property, or why the run is exempt from it."""
 
     @abstractmethod
     def outage_witness(self, case: Case) -> Witness:

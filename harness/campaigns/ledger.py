@@ -267,6 +267,7 @@ class Ledger:
             more_mismatches=self._more_mismatches,
             excused=(*self._unconfirmed_images(), *map(self._with_kept_runs, state.excused), *self._untested_roles()),
             not_tried=state.not_tried or (),
+            properties=dict(state.properties),
             refused_calls=tuple(sorted(state.refused_calls)),
             by_strategy=list(state.strategy_totals.values()),
             table=state.table,

@@ -16,6 +16,7 @@ from harness.findings.finding import Finding
 from harness.record.campaign_verdict import FINISHED, campaign_sentence, campaign_verdict
 from harness.record.excuses import Excuse, added_up
 from harness.record.log_warnings import LogWarnings
+from harness.record.properties import PropertyTally, add_run
 from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, Verdict, Violation
 from harness.record.safety import safety_first
 from harness.record.scope import Scope
@@ -125,12 +126,15 @@ class CampaignResult(msgspec.Struct):
     """For your own Paxos: its ``transports``, and the ``sizes`` of its cluster, each with its number of runs."""
     mutant: str | None = None
     """The id of the bug that was planted in the built-in Paxos, if any."""
+    properties: dict[str, PropertyTally] = {}
+    """Each property that applies -> in how many ``runs`` it did, and in how many it was ``checked``."""
 
     @property
     def verdict(self) -> Verdict:
         """FAIL if a finding is not known, also if it was inherited and still fails.
 
-        PASS only if the campaign was complete, had no ERROR, most runs were conclusive, and none saw a possible bug.
+        PASS only if the campaign was complete and had no ERROR, most runs were conclusive and checked each property,
+        and none saw a possible bug.
         """
         return Verdict(campaign_verdict(self))
 
@@ -203,6 +207,7 @@ class CampaignState:
         self.excused: tuple[Excuse, ...] = ()
         self.not_tried: tuple[str, ...] | None = None
         self.refused_calls: set[str] = set()
+        self.properties: dict[str, PropertyTally] = {}
         self.first: dict[str, FinishedTask] = {}
         """The first run for each violated rule, and for the verdicts INCONCLUSIVE and ERROR."""
         self.strategy_totals: dict[str, StrategyTotals] = {}
@@ -256,6 +261,7 @@ class CampaignState:
         self.untested.update(row.untested)
         self.runtime_notes.update(row.runtime_notes)
         self._add_caveats(row)
+        add_run(self.properties, row.properties, is_generated=task.generated or task.plan is None)
         if row.warnings is not None:
             self.log_warnings = self.log_warnings.merge(row.warnings)
         one = f"{row.strategy}/{row.seed}/{row.digest}".encode()

@@ -30,6 +30,7 @@ from harness.ipc import processor_time
 from harness.record.archives import archived, extracted
 from harness.record.excuses import Excuse, from_seed
 from harness.record.log_warnings import LogWarnings
+from harness.record.properties import PropertyResult
 from harness.record.results import Verdict, read_results
 from harness.record.scope import Scope
 from harness.record.situations import paxos_situations
@@ -125,6 +126,7 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
     scope: Scope | None = None
     states: dict[str, int] = {}
     """See ``Attempt.states``."""
+    properties: tuple[PropertyResult, ...] = ()
 
     def stored(self) -> RunRow:
         return replace(
@@ -148,6 +150,7 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
             fault_model="",
             scope=None,
             states={},
+            properties=(),
             situation_counts={},
             calls=0,
             images=b"",
@@ -229,6 +232,7 @@ def row_of(task: Task, plan: Plan, attempt: Attempt) -> RunRow:
         fault_model=attempt.fault_model,
         scope=attempt.scope,
         states=attempt.states,
+        properties=attempt.properties,
         situation_counts=paxos_situations(attempt.reached),
         calls=attempt.calls,
         other_rules=tuple(rule for rule in attempt.rules if rule != attempt.rule),

@@ -5,7 +5,7 @@ coverage                           verdict
 =================================  ==========================================================
 some input was unreadable          INCONCLUSIVE
 0 of N                             INCONCLUSIVE
-0 of 0, or an optional 0 of N      not tested: never green, but the run's verdict ignores it
+0 of 0, or an optional 0 of N      not tested; ``properties.py`` decides whether the run needed it
 at least 1                         PASS
 =================================  ==========================================================
 """
@@ -18,6 +18,11 @@ from harness.record.results import CheckResult, Coverage, Verdict
 def all_of(count: int, unit: str) -> Coverage:
     """The coverage of a check that examines every item."""
     return Coverage(count, count, unit)
+
+
+def nothing_checked(name: str, about: str, unit: str, why: str) -> CheckResult:
+    """The result of a check that had no input."""
+    return CheckResult(name, Verdict.PASS, why, about=about, coverage=Coverage(0, 0, unit, why=why))
 
 
 def derive_verdict(check: CheckResult) -> CheckResult:

@@ -1,6 +1,6 @@
 """Turn a run directory into its results: checks, fault evidence, counts, metrics, a verdict and a summary sentence.
 
-The verdict is the worst of the checks (FAIL, ERROR, INCONCLUSIVE, PASS). An interrupted run is at best INCONCLUSIVE.
+``properties.py`` decides the verdict. An interrupted run is at best INCONCLUSIVE.
 """
 
 from collections import Counter
@@ -19,6 +19,7 @@ from harness.checkers.case import Case
 from harness.checkers.coverage import derive_verdict
 from harness.checkers.latencies import due_latencies_ns
 from harness.checkers.not_tried import not_tried
+from harness.checkers.properties import Decision, decide, unchecked
 from harness.checkers.recorded import availability, evidence
 from harness.checkers.recorded.fault_results import fault_results
 from harness.checkers.registry import check_case, guarded
@@ -40,6 +41,7 @@ from harness.record.results import (
 from harness.record.rows import RecordedRun
 from harness.system_kind import kind_for
 from harness.systems.loading.from_plan import system_title
+from harness.text.lists import joined
 from nemesis.faults import Fault
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan
@@ -76,8 +78,7 @@ def assemble(
     faults = [step for step in steps if step.kind != VERIFY]
     missing = not_tested.unavailable(case)
     checks = not_tested.mark_not_tested(case, [derive_verdict(check) for check in checks])
-    counted = [check for check in checks if not check.not_tested]
-    verdict = worst([check.verdict for check in counted])
+    verdict, properties, checks = _decide(case, checks)
     if interrupted and verdict is Verdict.PASS:
         verdict = Verdict.INCONCLUSIVE
     started = case.started_ns
@@ -90,6 +91,8 @@ def assemble(
         summary += availability.mention(checks) + not_tested.mention(checks, missing)
     elif verdict is Verdict.FAIL:
         summary = refused_calls.mention(refused) + summary
+    elif verdict is Verdict.INCONCLUSIVE and not interrupted and (names := unchecked(properties)):
+        summary = f"{joined(names)} not checked: {_doubt(checks)}."
     return Results(
         schema_version=SCHEMA_VERSION,
         name=plan.name,
@@ -117,7 +120,28 @@ def assemble(
         not_tried=_not_tried(case, faults, missing, checks),
         refused_calls=refused,
         files=files_in(directory),
+        properties=properties,
     )
+
+
+def _decide(case: Case, checks: list[CheckResult]) -> Decision:
+    """The demands are read from the same record as the checks, so a record that breaks them is an ERROR too."""
+    demands = []
+
+    def read_demands(case: Case) -> None:
+        demands.append(kind_for(case.plan).demands(case))
+
+    if error := guarded("properties", "Each property that applies has evidence.", read_demands, case):
+        checks = [*checks, error]
+        return Decision(worst([check.verdict for check in checks if not check.not_tested]), (), checks)
+    return decide(demands[0], checks)
+
+
+def _doubt(checks: Sequence[CheckResult]) -> str:
+    """The first cause. An excuse that voids the run is why the checks saw too little."""
+    doubtful = [check for check in checks if check.verdict is Verdict.INCONCLUSIVE and not check.not_tested]
+    excuse = voiding(excuse for check in doubtful for excuse in check.excused)
+    return (excuse.example if excuse else doubtful[0].summary).rstrip(".")
 
 
 def files_in(directory: Path) -> dict[str, str]:

@@ -57,6 +57,7 @@ def campaign_summary(result: CampaignResult) -> dict[str, Any]:
         "scope": result.scope,
         "never_happened": caveats_of(result).never_happened,
         "absent": result.absent,
+        "properties": result.properties,
         "not_tried": result.not_tried,
         "excused": result.excused,
         "refused_calls": result.refused_calls,

@@ -40,6 +40,7 @@ def summary(results: Results, directory: Path) -> dict[str, Any]:
         "interrupted": results.interrupted,
         "checks": {check.name: check.verdict for check in results.checks},
         "not_tested": results.not_tested,
+        "properties": results.properties,
         "not_tried": results.not_tried,
         "situation_counts": results.situation_counts,
         "survived": situations_as_json(results),

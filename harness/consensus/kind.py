@@ -9,8 +9,10 @@ from harness.systems.kind import AnyProgram
 lazy from harness.campaigns.advice import Gaps
 lazy from harness.checkers.case import Case
 lazy from harness.checkers.outages.attribution import Witness
+lazy from harness.checkers.properties import Demands
 lazy from harness.consensus import fault_model, instance_grid, pacing, planning, searches, shrinking, system_mistakes
 lazy from harness.consensus.checkers import crashed_agents, leaders, outages, registry, situations
+lazy from harness.consensus.checkers.demands import consensus_demands
 lazy from harness.consensus.checkers.outage_witness import VoteWitness
 lazy from harness.consensus.clients import submissions
 lazy from harness.consensus.explaining.account import Account
@@ -78,6 +80,9 @@ class PrintsItsLog(AnyProgram):
 
     def check(self, case: Case) -> Sequence[CheckResult]:
         return registry.check_consensus(case)
+
+    def demands(self, case: Case) -> Demands:
+        return consensus_demands(case)
 
     def terms(self, case: Case) -> Sequence[Term]:
         return leaders.terms_of(case)

@@ -11,6 +11,7 @@ from harness.consensus.system import (
     PATTERNS,
     PROGRESS,
     SUBMIT_HOOKS,
+    VALIDITY,
     Consensus,
     defines,
     load_hook,
@@ -151,7 +152,12 @@ def _names(system: System) -> Iterator[str]:
     choices = {
         "learner_roles": roles,
         "restarts": roles,
-        "waived": [CATCH_UP, PROGRESS, GAPS, *([ACKNOWLEDGED] if kind_declared_by(system).checks_answers else [])],
+        "waived": [
+            CATCH_UP,
+            PROGRESS,
+            GAPS,
+            *([ACKNOWLEDGED, VALIDITY] if kind_declared_by(system).checks_answers else []),
+        ],
         "excluded_faults": list(KINDS),
     }
     for attribute, known in choices.items():

@@ -7,10 +7,12 @@ from harness.system_kind import Options, SystemKind
 lazy from harness.api.planning import TaskMaker
 lazy from harness.checkers.case import Case
 lazy from harness.checkers.outages.attribution import Witness
+lazy from harness.checkers.properties import Demands
 lazy from harness.failures.explaining.explain import Progress
 lazy from harness.failures.reproducing.runner import Runner
 lazy from harness.paxos import explaining, measure, planning, runners
 lazy from harness.paxos.checkers import memory_damage, registry
+lazy from harness.paxos.checkers.demands import paxos_demands
 lazy from harness.paxos.checkers.outage_witness import PaxosWitness
 lazy from harness.paxos.procedure import PaxosProcedure
 lazy from harness.paxos.strategies import catalogue
@@ -56,6 +58,9 @@ class BuiltInPaxos(SystemKind):
 
     def check(self, case: Case) -> Sequence[CheckResult]:
         return registry.check_all(case)
+
+    def demands(self, case: Case) -> Demands:
+        return paxos_demands(case)
 
     def outage_witness(self, case: Case) -> Witness:
         return PaxosWitness(case)

@@ -4,6 +4,7 @@ from collections import Counter
 from typing import Any
 
 from harness.record.excuses import BROKEN_DEPENDENCY, DATA_ELSEWHERE, UNCONFIRMED_IMAGE, WITHHELD, suspicion
+from harness.record.properties import seldom_checked
 from harness.text.planted_bug import with_planted_bug
 
 RUNNING = "running"
@@ -22,7 +23,8 @@ def campaign_verdict(campaign: Any) -> str:
         return "ERROR"
     mostly_inconclusive = 2 * undecided.get("INCONCLUSIVE", 0) >= campaign.runs
     is_in_doubt = _unconfirmed(campaign) or suspicion(campaign.excused) or _has_missed_data(campaign)
-    return "INCONCLUSIVE" if campaign.interrupted or mostly_inconclusive or is_in_doubt else "PASS"
+    lacks_evidence = mostly_inconclusive or seldom_checked(campaign.properties)
+    return "INCONCLUSIVE" if campaign.interrupted or lacks_evidence or is_in_doubt else "PASS"
 
 
 def campaign_sentence(campaign: Any) -> str:
@@ -54,9 +56,20 @@ def _outcome_in_words(campaign: Any) -> str:
         return f"ended after {runs} without a violation: {campaign.trouble}"
     if campaign.abandoned and not campaign.runs:
         return f"{prefix}no run finished within the time limit; raise --for, or shorten the runs with --duration"
+    if gap := _unchecked_property(campaign):
+        prefix = f"{gap}; {prefix}"
     if campaign.findings:
         return f"{prefix}{runs}, no further violation{others}"
     return f"{prefix}{runs}, no violation{others}"
+
+
+def _unchecked_property(campaign: Any) -> str:
+    if campaign.interrupted:
+        return ""
+    for name, tally in seldom_checked(campaign.properties).items():
+        sentence = f"{name} not checked in {tally.runs - tally.checked:,} of {tally.runs:,} runs"
+        return sentence if campaign.undecided else f"{sentence} ({tally.why})"  # an undecided run gives its own reason
+    return ""
 
 
 def _unconfirmed(campaign: Any) -> int:

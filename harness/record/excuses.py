@@ -38,6 +38,7 @@ UNCONFIRMED_IMAGE = "unconfirmed/crash-image"
 UNDECLARED_REMOVAL = "outage/undeclared-removal"
 UNFINISHED_PROOF = "unconfirmed/no-order"
 AIDED_LEARNER = "state/needs-new-values"
+UNPRINTED_WRITE = "unchecked/unprinted-write"
 UNLEARNED_INSTANCE = "state/unlearned-instance"
 WITHHELD = "unconfirmed/violation"
 RULES = {
@@ -280,6 +281,12 @@ RULES = {
     "unchecked/invariant": Rule(
         "an invariant that had nothing to check",
         "the specification or another invariant has checked the results",
+        is_warning=True,
+    ),
+    UNPRINTED_WRITE: Rule(
+        "an acknowledged write that no learner has printed",
+        "the instances that nobody has printed have room for it, and either crashes may have cost its line at every "
+        "learner, or `gaps` is waived",
         is_warning=True,
     ),
     "unchecked/cut-line": Rule(

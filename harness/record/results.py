@@ -18,6 +18,7 @@ from harness.files import write_atomically
 from harness.record.excuses import Excuse
 from harness.record.log_warnings import LogWarnings
 from harness.record.outage_causes import METRICS_SCHEMA
+from harness.record.properties import PropertyResult
 from harness.record.safety import is_safety_rule, safety_first
 from harness.record.scope import Scope
 from harness.record.situations import paxos_situations
@@ -99,7 +100,7 @@ class Coverage(msgspec.Struct, frozen=True, omit_defaults=True):
     why: str = ""
     """Why items were left unchecked."""
     optional: bool = False
-    """Whether the run may pass even if none of the items was checked."""
+    """Whether 0 checked items leave the check not tested, instead of inconclusive."""
 
     def __str__(self) -> str:
         return f"{self.checked:,} of {self.total:,} {self.unit}"
@@ -114,7 +115,7 @@ class CheckResult(msgspec.Struct, frozen=True, omit_defaults=True):
     about: str = ""
     """One sentence: the property this checker verifies."""
     not_tested: bool = False
-    """Whether the check had no input, or lacked an unavailable kind of fault. The run's verdict then ignores it."""
+    """Whether it had no input or lacked a kind of fault, and no property needed it. The run's verdict then ignores it."""
     coverage: Coverage | None = None
     """None if the check could not run, and in older files."""
     excused: tuple[Excuse, ...] = ()
@@ -239,6 +240,8 @@ class Results(msgspec.Struct, frozen=True):
     """The kinds of fault, and variants such as ``power/torn``, that were available but did not take effect."""
     refused_calls: tuple[str, ...] = ()
     """The programs' calls that the harness refused or ignored."""
+    properties: tuple[PropertyResult, ...] = ()
+    """What the run has shown of each property, with the evidence or the reason. Empty in older files."""
 
     @property
     def situation_counts(self) -> dict[str, int]:

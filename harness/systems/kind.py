@@ -8,9 +8,11 @@ from harness.system_kind import Options, SystemKind
 lazy from harness.api import planning
 lazy from harness.campaigns import advice
 lazy from harness.checkers import registry
+lazy from harness.checkers.blackbox.demands import black_box_demands
 lazy from harness.checkers.case import Case
 lazy from harness.checkers.outages.attribution import Witness
 lazy from harness.checkers.outages.black_box import BlackBoxWitness
+lazy from harness.checkers.properties import Demands
 lazy from harness.failures.explaining import black_box
 lazy from harness.failures.explaining.explain import Progress
 lazy from harness.failures.reproducing.recorded_runner import RecordedRunner
@@ -71,6 +73,9 @@ class AnyProgram(SystemKind):
 
     def check(self, case: Case) -> Sequence[CheckResult]:
         return registry.check_black_box(case)
+
+    def demands(self, case: Case) -> Demands:
+        return black_box_demands(case)
 
     def outage_witness(self, case: Case) -> Witness:
         return BlackBoxWitness(case)

@@ -64,7 +64,12 @@ class OnChild(Steps):
             child = candidates[below(active.draw, len(candidates))]
             active.children[node] = child.pid
             evidence |= self.hit(host, active, node, child.pid)
-            hit[name] = {"title": child.title, "alike": _count(child.title, children), "pid": child.pid}
+            hit[name] = {
+                "title": child.title,
+                "alike": _count(child.title, children),
+                "pid": child.pid,
+                "children": len(children),
+            }
         if misses and not hit:
             evidence["nobody"] = next(iter(misses.values()))
         elif misses:

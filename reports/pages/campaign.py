@@ -14,6 +14,7 @@ from harness.record.campaign_verdict import FINISHED, KILLED, RUNNING, campaign_
 from harness.record.excuses import Excuse
 from harness.record.explanation import Explanation
 from harness.record.log_warnings import LogWarnings
+from harness.record.properties import PropertyTally
 from harness.record.scope import Scope
 from harness.record.strategy_totals import StrategyTotals as Strategy
 from harness.stored.campaigns import migrated_campaign
@@ -106,6 +107,7 @@ class Campaign(msgspec.Struct, frozen=True):
     digest: str = ""
     scope: Scope | None = None
     mutant: str | None = None
+    properties: dict[str, PropertyTally] = {}
 
     @property
     def verdict(self) -> str:

@@ -72,8 +72,7 @@ def check(case: Case) -> CheckResult | None:
     if since_ns is None or not last_reads(case):
         return CheckResult(NAME, Verdict.INCONCLUSIVE, "the run ended before the final reads", about=ABOUT)
     functions = {call.f for call in case.calls}
-    until_ns = final_reads_end_ns(case)
-    final_ops = [call for call in case.calls if call.type == "ok" and since_ns <= call.call_ns < until_ns]
+    final_ops = [call for call in final_calls(case) if call.type == "ok"]
     if note(case, "workload").get("checks_results"):
         summary, coverage = specified_durability.compare(case, final_ops, since_ns)
         return _with_unread(_result(case, [], summary, coverage, len(final_ops)), coverage)
@@ -95,6 +94,15 @@ def check(case: Case) -> CheckResult | None:
     if not any(written_value(call) is not None for call in case.calls):
         return _left_to_model(case, final_ops)
     return _check_values(case, final_ops, since_ns)
+
+
+def final_calls(case: Case) -> list[Call]:
+    """The calls from the first final read to the last, answered or not."""
+    since_ns = _final_reads_ns(case)
+    if since_ns is None:
+        return []
+    until_ns = final_reads_end_ns(case)
+    return [call for call in case.calls if since_ns <= call.call_ns < until_ns]
 
 
 def _left_to_own_model(case: Case, final_ops: list[Call], since_ns: int) -> CheckResult:

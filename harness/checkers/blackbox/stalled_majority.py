@@ -1,8 +1,8 @@
 """Finds a majority that stops serving while a fault with ``must_serve`` keeps a minority away, for ``recovery``.
 
-Not every system promises to work without some of its nodes. So it is held to that only if its ``quorum_sizes`` say so,
-or if it has shown it under the same fault, by serving writes at first. It has stalled if it serves none for longer than
-a recovery or a failover may take.
+Not every system promises to work without some of its nodes. So it is held to that only if it has declared a quorum, as
+a ``Consensus`` does by default, or if it has shown it under the same fault, by serving writes at first. It has stalled
+if it serves none for longer than a recovery or a failover may take.
 """
 
 from collections.abc import Iterator
@@ -69,8 +69,10 @@ def _stall(case: Case, run: Recording, fault: InjectedFault, limit_ns: int) -> I
 
 
 def _has_declared_quorum(case: Case, run: Recording, fault: InjectedFault) -> bool:
-    """Whether ``quorum_sizes`` covers the absent nodes, and the healthy ones are enough."""
-    if not declared(case).quorum_sizes or note(case, "workload").get("contended"):  # a lock may rightly be refused
+    """Whether a declared quorum covers the absent nodes, and the healthy ones are enough."""
+    if note(case, "workload").get("contended"):  # a lock may rightly be refused
+        return False
+    if not declared(case).quorum_sizes and not declared(case).claims_majority:
         return False
     covered = {node for nodes, _ in note(case, QUORUM_NOTE).get("quorums", ()) for node in nodes}
     if any(fault.hit(node) and node not in covered for node in run.nodes):
@@ -103,6 +105,8 @@ def _is_same(process: int, seq: int, operations: tuple[Op, ...]) -> bool:
 def _describe(case: Case, fault: InjectedFault, served: int, since_ns: int, in_vain: int) -> str:
     outcome = f"{served:,} writes, but none of {in_vain:,}" if served else f"none of {in_vain:,} writes"
     remark = "if the system needs all its nodes, declare that with quorum_sizes"
+    if declared(case).claims_majority:
+        remark = "a majority must go on; if the system needs more nodes, declare that with quorum_sizes"
     if sizes := declared(case).quorum_sizes:
         remark = f"the system declares quorum_sizes = {sizes}"
     return (

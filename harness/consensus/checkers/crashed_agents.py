@@ -25,6 +25,15 @@ def killed_children(case: Case, node: str) -> list[int]:
     return [row.evidence[HIT][node]["pid"] for row in _ends(case, node) if node in row.evidence.get(HIT, ())]
 
 
+def unreplaced_children(case: Case, node: str) -> int:
+    """How many of the node's killed children have no successor at the end."""
+    hits = [row.evidence[HIT][node] for row in _ends(case, node) if node in row.evidence.get(HIT, ())]
+    before = max((hit.get("children", 0) for hit in hits), default=0)
+    if not before:  # an older record
+        return len(hits)
+    return min(len(hits), max(0, before - len(note(case, ALIVE_NOTE).get(node, ()))))
+
+
 def crash_times(case: Case, node: str, lines: Sequence[LogLine]) -> list[int]:
     """When the agent that printed these lines may have crashed or ended, since the start of the load."""
     pids = {line.pid for line in lines if line.pid}

@@ -27,7 +27,9 @@ from harness.checkers.blackbox import recovery, undeclared_removals
 from harness.checkers.blackbox.facts import note
 from harness.checkers.blackbox.stalled_majority import stalls
 from harness.checkers.case import Case, conclude
+from harness.checkers.coverage import all_of, nothing_checked
 from harness.checkers.learned_values import LearnedValues
+from harness.checkers.properties import Demand, beyond_model, checked_by, not_applicable, waived
 from harness.checkers.recording import InjectedFault, Recording
 from harness.consensus.checkers import missing_decisions
 from harness.consensus.checkers.agreement import no_match
@@ -38,6 +40,7 @@ from harness.consensus.checkers.crashed_agents import (
     finished_nodes,
     killed_children,
     may_be_killed_child,
+    unreplaced_children,
 )
 from harness.consensus.checkers.instance_gaps import Gaps
 from harness.consensus.checkers.known_quorums import REMOVED_NOTE, has_harmed_disk, last_removed_ns
@@ -51,6 +54,7 @@ from harness.consensus.checkers.quiet_periods import (
 )
 from harness.consensus.system import CATCH_UP, GAPS, PROGRESS, probe_interval_s
 from harness.record.excuses import AIDED_LEARNER, UNCONFIRMED_GAP, UNLEARNED_INSTANCE, Excuse
+from harness.record.properties import Status
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.text.lists import joined
 from harness.text.times import instant, planned_span
@@ -65,6 +69,7 @@ AIDED_NOTE = "still_behind"
 STUCK_NOTE = "stuck_learners"
 """Those that have then made up for nothing within the recovery time. What they learn after this note does not count."""
 SKIPPED = ". It has learned later instances; if it may skip some, as after a snapshot, set skips_instances = True"
+OWN_VALUES = "the program makes its own values; to see whether new ones are learned, set `submitted`"
 GAP_RULE = "catch-up/gap"
 QUEUE_LOCK = "a process that is killed while it holds the lock of a Queue blocks the others"
 
@@ -138,8 +143,21 @@ class Liveness:
     def debts(self, check: str) -> list[Debt]:
         if self.why_not_demanded(check):
             return []
+        debts = self._missing(check)
+        if doubt := self._doubt_about_children(self._run.faults):
+            return [
+                debt._replace(doubt=f"{debt.violation.sentence}, but {doubt}", is_suspicious=False) for debt in debts
+            ]
+        return debts
+
+    def has_recovered_anyway(self, check: str) -> bool:
+        """For a run whose faults were beyond the model: whether nothing is missing."""
+        is_beyond_model = self.demand(check).without_evidence is Status.BEYOND_MODEL
+        return is_beyond_model and bool(self._alive) and not self._missing(check)
+
+    def _missing(self, check: str) -> list[Debt]:
         if check == CATCH_UP:
-            return [*self._lagging_learners(), *self._unlearned_instances()]
+            return [*self._lagging_learners(), *self._silent_children(), *self._unlearned_instances()]
         if self.record.declared.has_clients:  # the check `recovery` demands their progress
             return list(self._lost_requests())
         return [*self._stall(), *self._lost_requests()]
@@ -159,7 +177,7 @@ class Liveness:
             down = self._killed_for_good(faults) | self._ever_removed
             learners = [learner for learner, node in self.record.learners.items() if node not in down]
             has_ended = any(at_ns < period[1] for node in self._finished for at_ns in finish_times(self._case, node))
-            if has_ended or not learners or self._lacking_agents(faults):
+            if has_ended or not learners or self._too_few_nodes(faults) or self._doubt_about_children(faults):
                 continue
             if check == PROGRESS:
                 yield from quiet.stalls(period, down)
@@ -172,35 +190,49 @@ class Liveness:
         """Whether the harness has more values for the program, however many it has decided."""
         return self.record.declared.has_load and not self.record.declared.single_decree
 
-    def has_quit(self, check: str) -> bool:
-        """Whether the whole program has exited with code 0 under the load, so that this check could not be made."""
-        is_waived = check in self.record.declared.waived
-        return self.must_keep_running and not is_waived and not self._alive and bool(self._finished)
+    def demand(self, check: str) -> Demand:
+        declared = self.record.declared
+        if exemption := self._exemption(check):
+            return exemption
+        if not declared.has_load and not declared.submitted and not declared.single_decree:
+            return not_applicable(OWN_VALUES, check)
+        return checked_by(check)
 
     def why_not_demanded(self, check: str) -> str:
-        declared = self.record.declared
-        if check in declared.waived:
-            return "the system file waives it"
-        if self._case.notes("interrupted") and not self._case.notes(ALIVE_NOTE):
-            return "the run was interrupted"
+        """Why no debt counts."""
+        exemption = self._exemption(check)
+        return exemption.why if exemption else ""
+
+    def _exemption(self, check: str) -> Demand | None:
+        if check in self.record.declared.waived:
+            return waived(check)
+        if not self._case.notes(ALIVE_NOTE):
+            return Demand((check,), why="the run ended before the wait for the learners")
         if has_harmed_disk(self._case):
-            return "a disk error may have taken a node out of service"
-        if not self._alive:
-            return "the program had ended before the faults did"
+            return beyond_model("a disk error may have taken a node out of service", check)
+        if not self._alive and self._finished and not self.must_keep_running:
+            return not_applicable("the program had ended before the faults did", check)
+        if not self._alive and self._finished:
+            why = (
+                "the program exited with code 0 while values were still being submitted; let it run until it is stopped"
+            )
+            return Demand((check,), why=f"{why}, or {self.how_to_waive(check)}")
         if not self.record.decisions and not self._case.plan.faults:
-            return "no line matched `learned`"
-        if why := self._lacking_agents(self._run.faults):
-            return why
-        if not self.expected_learners and self.record.learners:
-            return "all learners were killed or removed" if self._removed else "all learners were killed"
-        return ""
+            return Demand((check,), why="no line matched `learned`")
+        if why := self._too_few_nodes(self._run.faults):
+            return beyond_model(why, check)
+        if self.record.learners and not self.expected_learners and not self._forked_learners:
+            return beyond_model(
+                "all learners were killed or removed" if self._removed else "all learners were killed", check
+            )
+        return None if self._alive else Demand((check,), why="no node was running after the faults")
 
     def _killed_for_good(self, faults: Sequence[InjectedFault]) -> set[str]:
         crashed = {node for fault in faults if has_trait(fault.kind, Trait.RESTARTS) for node in fault.nodes}
         return crashed - self._alive.keys() - self._finished
 
-    def _lacking_agents(self, faults: Sequence[InjectedFault]) -> str:
-        """Why these faults have left too few agents for progress."""
+    def _too_few_nodes(self, faults: Sequence[InjectedFault]) -> str:
+        """Why these faults have left too few nodes for progress."""
         declared = self.record.declared
         killed = self._killed_for_good(faults)
         left = Counter(role for node, role in declared.roles.items() if node not in killed | self._removed)
@@ -208,8 +240,12 @@ class Liveness:
             role = declared.roles[node]
             if left[role] < declared.needed[role]:
                 return f"too few agents are left without {node}"
+        return ""
+
+    def _doubt_about_children(self, faults: Sequence[InjectedFault]) -> str:
+        """Why a stall after these faults need not be the program's mistake."""
         hit = {node for fault in faults if has_trait(fault.kind, Trait.RESTARTS) for node in fault.nodes}
-        if any(map(self._may_lack_essential_child, hit - killed)):
+        if any(map(self._may_lack_essential_child, hit - self._killed_for_good(faults))):
             return f"a forked agent was killed, which the others may need; {QUEUE_LOCK}"
         return ""
 
@@ -253,6 +289,26 @@ class Liveness:
         return self._not_killed(members, self.record.decisions)
 
     @cached_property
+    def _forked_learners(self) -> list[str]:
+        """The learners on running nodes whose process a fault may have killed."""
+        running = (
+            learner for learner, node in self.record.learners.items() if node in self._alive.keys() - self._removed
+        )
+        return [learner for learner in running if learner not in self.expected_learners]
+
+    def _silent_children(self) -> Iterator[Debt]:
+        """A killed learner that its program has replaced must learn a new value. The lines do not say which it is."""
+        if not self._new_decisions:
+            return
+        learning = {step.agent for step in self._new_decisions}
+        silent = [learner for learner in self._forked_learners if learner not in learning]
+        nodes = {self.record.learners[learner] for learner in self._forked_learners}
+        if len(silent) > sum(unreplaced_children(self._case, node) for node in nodes):
+            text = f"{joined(silent)} learned no new value after the faults had ended at {instant(self._healed_ns)}"
+            violation = self._run.violation(text, rule=BEHIND_RULE, anomaly="Learner left behind")
+            yield Debt(violation, self._new_decisions[0].time_ns, doubt=f"{text}, but {QUEUE_LOCK}")
+
+    @cached_property
     def _knows_submissions(self) -> bool:
         return self.record.knows_submissions and not self.record.declared.single_decree
 
@@ -268,16 +324,37 @@ class Liveness:
         return [step for step in late if step.instance and firsts[step.instance].evidence.time_ns > self._healed_ns]
 
     def proven_learners(self) -> list[str]:
-        """Those that have learned a value which was submitted after the faults, or else the single decree.
+        """Those that have learned a value which was submitted after the faults.
 
-        A service's entries need not show what its clients sent. `recovery` demands that those are served again.
+        If the run need not decide one, it is enough that they lack nothing.
         """
-        if self.record.declared.single_decree:
+        declared = self.record.declared
+        needs_new_value = self.must_keep_running and PROGRESS not in declared.waived and not self._case.plan.calls
+        proofs = self._new_decisions
+        if declared.single_decree or not (proofs or needs_new_value):
             proofs = self.record.decisions
-        else:
-            proofs = self._new_decisions if self._knows_submissions or self.record.declared.has_clients else []
         agents = {step.agent for step in proofs}
-        return [learner for learner in self.expected_learners if learner in agents]
+        return [learner for learner in (*self.expected_learners, *self._forked_learners) if learner in agents]
+
+    def progress(self) -> Coverage:
+        """The values that show progress."""
+        record = self.record
+        if record.declared.has_clients:
+            return all_of(len(self.due_receipts()), "received requests")
+        if record.declared.single_decree:
+            return Coverage(int(self.has_progressed()), 1, "decrees", why="no value was learned", optional=True)
+        if not record.knows_submissions:
+            instances = len({step.instance for step in self._new_decisions})
+            return Coverage(instances, instances, "instances after the faults", why=OWN_VALUES)
+        learned_ns = [request.learned_ns for request in record.requests if request.learned_ns is not None]
+        if self.late_requests or record.declared.has_load or not learned_ns:
+            why = "no value that was submitted after the faults was learned"
+            learned = self.late_values_learned()
+            return Coverage(learned, learned, "values after the faults", why=why)
+        # The program has submitted all its values, unless it still waits for the last.
+        if max(learned_ns) >= record.requests[-1].time_ns:
+            return all_of(len(learned_ns), "values")
+        return Coverage(0, 0, "values", why="nothing was learned after the program had submitted its last value")
 
     def _lagging_learners(self) -> Iterator[Debt]:
         for learner, crashes_ns in self.expected_learners.items():
@@ -472,9 +549,12 @@ class Liveness:
         return [step for step in due if all(crash_ns < step.time_ns for crash_ns in living[step.agent])]
 
     def _lost_requests(self) -> Iterator[Debt]:
+        """A receipt is split into values as a decision is. One without a value, such as a read, need not be learned."""
         record = self.record
         learned_ns = {item: step.time_ns for step in record.decisions[::-1] for item in record.items_of(step.value)}
-        due = self.due_receipts()
+        due = [step._replace(value=item) for step in self.due_receipts() for item in record.items_of(step.value)]
+        if record.declared.has_clients and not record.requests:  # the log does not show the values
+            return
         for violation in missing_decisions.lost_requests(self._run, due, learned_ns, "progress/lost-request"):
             yield Debt(violation, max(self._healed_ns, *(learned_ns.get(step.value, 0) for step in due)))
 
@@ -487,9 +567,8 @@ def check_progress(case: Case) -> CheckResult:
     is_demanded = PROGRESS not in record.declared.waived
     if is_demanded and (violations := list(stalls(case))):
         return conclude(PROGRESS, ABOUT_PROGRESS, case, (), _with_advice(liveness, PROGRESS, violations), "")
-    checked = liveness.has_progressed() or bool(liveness.due_receipts())
-    coverage = Coverage(int(checked), 1, "runs", why="no value was submitted after the faults", optional=True)
-    return _result(case, liveness, PROGRESS, ABOUT_PROGRESS, "values were learned despite the faults", coverage)
+    summary = "values were learned despite the faults"
+    return _result(case, liveness, PROGRESS, ABOUT_PROGRESS, summary, liveness.progress())
 
 
 def check_catch_up(case: Case) -> CheckResult:
@@ -497,8 +576,6 @@ def check_catch_up(case: Case) -> CheckResult:
     record = liveness.record
     proven = liveness.proven_learners() if record.values.compared else []
     why = "no value that was submitted after the faults was learned"
-    if not record.declared.has_load and not record.declared.submitted and not record.declared.single_decree:
-        why = "the program makes its own values; to see whether a learner learns a new one, set `submitted`"
     coverage = Coverage(len(proven), len(record.learners), "learners", why=why, optional=True)
     outcome = "learned the value" if record.declared.single_decree else "caught up"
     return _result(case, liveness, CATCH_UP, ABOUT_CATCH_UP, f"{joined(proven)} {outcome}", coverage)
@@ -506,14 +583,9 @@ def check_catch_up(case: Case) -> CheckResult:
 
 def _result(case: Case, liveness: Liveness, name: str, about: str, summary: str, coverage: Coverage) -> CheckResult:
     earlier = list(islice(liveness.earlier_stalls(name), 1))
-    if not earlier and liveness.has_quit(name):
-        why = (
-            "the program exited with code 0 while values were still being submitted; let it run until it is stopped, "
-            f"or {liveness.how_to_waive(name)}"
-        )
-        return CheckResult(name, Verdict.INCONCLUSIVE, why, about=about)
-    if not earlier and (why := liveness.why_not_demanded(name)):
-        return CheckResult(name, Verdict.PASS, why, about=about, coverage=Coverage(0, 0, coverage.unit, why=why))
+    why = liveness.why_not_demanded(name)
+    if why and not earlier and not (coverage.checked and liveness.has_recovered_anyway(name)):
+        return nothing_checked(name, about, coverage.unit, why)
     debts = liveness.debts(name)
     advice = f". If the program retries less often than every {planned_span(case.plan.settle_ns)}, raise recovery_s"
     if name == CATCH_UP and case.notes(STUCK_NOTE):

@@ -257,7 +257,7 @@ class LogWatch:
             case = self.case()
             liveness = Liveness(case)
             debts = liveness.debts(PROGRESS) + liveness.debts(CATCH_UP)
-            awaits_writes = bool(acknowledged.unlearned_writes(case)) and not acknowledged.is_overdue(case)
+            awaits_writes = acknowledged.awaits_writes(case)
         self.has_debts = bool(debts)
         record = liveness.record
         if record.values.conflicts:

@@ -265,7 +265,8 @@ def _mistake(case: Case, results: Results) -> str:
         return f"{crash}\n  Each agent starts in an empty directory, so its files need their full paths."
     for check in results.checks:
         is_on_patterns = check.name in _SAFETY_CHECKS
-        if is_on_patterns and check.verdict is Verdict.INCONCLUSIVE and not check.not_tested:
+        has_no_input = check.coverage is not None and not check.coverage.checked
+        if is_on_patterns and check.verdict is Verdict.INCONCLUSIVE and not has_no_input:
             return check.summary
     if has_unmasked_checks(case.run.directory):  # the stored lines are not what the learners printed
         return ""

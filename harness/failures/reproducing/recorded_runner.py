@@ -165,6 +165,7 @@ class RecordedRunner:
             unchecked=_unchecked(results),
             excused=results.excused,
             not_tried=results.not_tried,
+            properties=results.properties,
             refused_calls=results.refused_calls,
             programs=opened_in(results.environment),
             lines=msgspec.convert(results.environment.get("source_lines", ()), tuple[SourceLine, ...]),

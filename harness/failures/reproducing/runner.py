@@ -17,6 +17,7 @@ from harness.findings.signature import Signature
 from harness.findings.symptoms import Failure, is_same, is_similar
 from harness.record.excuses import Excuse
 from harness.record.log_warnings import LogWarnings
+from harness.record.properties import PropertyResult
 from harness.record.results import Results, Verdict, Violation
 from harness.record.scope import Scope
 from harness.system_kind import kind_deployed_as
@@ -100,6 +101,7 @@ class Attempt(msgspec.Struct, frozen=True):
     lines: tuple[SourceLine, ...] = ()
     """The source lines that the plan's triggers name."""
     warnings: LogWarnings | None = None
+    properties: tuple[PropertyResult, ...] = ()
     concurrent_sites: dict[int, tuple[str, ...]] = {}
     """The time of each failure's earliest evidence -> sites of the background work that was going on then."""
     runtime_notes: tuple[str, ...] = ()

@@ -44,6 +44,8 @@ class Declared(msgspec.Struct, frozen=True, omit_defaults=True):
     cluster_sizes: tuple[int, ...] = ()
     """Without the usual size."""
     quorum_sizes: dict[str, int] = {}
+    claims_majority: bool = False
+    """Whether it must serve with a majority of each role, even without ``quorum_sizes``."""
 
     @property
     def patterns(self) -> tuple[str, ...]:
@@ -64,6 +66,7 @@ def declared_by(system: System) -> Declared:
         read_only_after=tuple(system.read_only_after),
         cluster_sizes=other_sizes(system),
         quorum_sizes=dict(system.quorum_sizes),
+        claims_majority=bool(system.learned and system.failover_s),
     )
 
 

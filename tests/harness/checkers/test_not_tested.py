@@ -53,5 +53,6 @@ def test_one_run_keeps_its_campaign_from_a_pass_only_if_it_may_hide_a_bug(rule):
         failures=0,
         trouble="",
         interrupted=False,
+        properties={},
     )
     assert campaign_verdict(campaign) == verdict

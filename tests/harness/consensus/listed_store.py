@@ -8,6 +8,8 @@ import socket
 import sys
 
 mistake, me, first, *nodes = sys.argv[1:]
+mistake, _, form = mistake.partition(" as ")
+form = form or "{value}"
 sock = socket.socket(type=socket.SOCK_DGRAM)
 sock.bind((me, 7000))
 sock.settimeout(0.1)
@@ -20,8 +22,15 @@ def learn(key, value):
     log.append((key, value))
     if not (mistake == "forgets an entry" and me != first and len(log) == 2):
         data[key] = value
-    if not (mistake == "prints with a gap" and len(log) == 3):
-        print("learned", len(log), hash(value) if mistake.startswith("prints hashes") else value, flush=True)
+    if value is not None and not (mistake == "prints with a gap" and len(log) == 3):
+        print("learned", len(log), entry(key, value), flush=True)
+
+
+def entry(key, value):
+    """A mistake may be followed by ` as ` and the form of an entry. Its ids run ahead of the values, or behind them."""
+    if mistake.startswith("prints hashes"):
+        return hash(value)
+    return form.format(key=key, value=value, ahead=1_000_003 + len(log), behind=999_999 + len(log))
 
 
 def write(key, value):
@@ -29,6 +38,13 @@ def write(key, value):
     writes += 1
     if mistake == "invents a value" and writes == 3:
         learn("other", "9999999")
+    if mistake.startswith("loses") and writes == 3 + int(mistake.split()[1]):
+        learn("no-op", None)
+    if mistake.startswith("loses") and 3 <= writes < 3 + int(mistake.split()[1]):
+        return
+    if mistake == "stops deciding" and writes > 10:
+        return
+    print("received", entry(key, value), flush=True)
     if not (mistake == "drops a write" and writes == 3):
         learn(key, value)
 
@@ -45,6 +61,7 @@ while True:
         case ["write", key, value]:
             write(key, value)
         case ["read", key]:
+            print("received read", key, flush=True)
             answer = data.get(key)
         case ["digest"]:
             answer = [len(log), data] if mistake != "forgets an entry" else len(data)

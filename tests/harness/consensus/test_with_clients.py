@@ -14,6 +14,7 @@ from harness.record.aimed_reads import IN_WORDS, Moment
 from harness.record.rows import RecordedRun
 from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.plan import MILLISECOND
+from tests.guilty_twins import guilty_twin
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")]
 
@@ -88,6 +89,10 @@ def rules_of(result):
     return {violation.rule for violation in result.results.violations}
 
 
+def status_of(result):
+    return {one.name: one.status for one in result.results.properties}
+
+
 def made_checks(result):
     return {check.name for check in result.results.checks if not check.not_tested}
 
@@ -129,11 +134,55 @@ def test_write_in_an_unprinted_instance_is_not_lost():
     assert result.verdict == "PASS"
 
 
-def test_log_without_the_values_leaves_only_those_checks_out():
+@guilty_twin("unchecked/unprinted-write")
+@pytest.mark.parametrize("lines", [(), ("waived = ('gaps',)",)], ids=["default", "gaps waived"])
+def test_unprinted_no_op_has_no_room_for_several_lost_writes(lines):
+    assert "acknowledged/not-learned" in rules_of(run_store("loses 6 writes", connect("Writer"), *lines))
+
+
+def test_write_that_would_fit_an_unprinted_no_op_is_a_doubt():
+    result = run_store("loses 1 write", connect("Writer"))
+    assert result.verdict == "INCONCLUSIVE"
+    assert status_of(result)["acknowledged writes"] == "unchecked"
+
+
+def test_acknowledgements_without_decisions_do_not_pass():
+    result = run_store("stops deciding", connect("Writer"))
+    assert result.verdict != "PASS"
+    assert status_of(result)["acknowledged writes"] != "checked"
+
+
+FORMS = ["write {key} {value}", "id={ahead} value={value}", "value={value} id={behind}", "Put({key},{value})#{ahead}"]
+RECEIVED = "received = 'received (?P<value>.*)'"
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("client", ["Writer", "Client"])
+@pytest.mark.parametrize("form", FORMS)
+def test_other_words_of_an_entry_raise_no_alarm(form, client):
+    result = run_store(f"none as {form}", connect(client), RECEIVED)
+    assert result.verdict == "PASS"
+    assert status_of(result)["validity"] == "checked"
+
+
+@pytest.mark.parametrize("client", ["Writer", "Client"])
+def test_declared_items_tell_values_from_ids(client):
+    lines = [connect(client), RECEIVED, r"items = r'value=(?P<value>\d+)'"]
+    form = "value={value} id={behind}"
+    assert "validity/not-submitted" in rules_of(run_store(f"invents a value as {form}", *lines))
+    lost = rules_of(run_store(f"drops a write as {form}", *lines))
+    assert lost >= {"acknowledged/not-learned", "progress/lost-request"}
+
+
+def test_log_without_the_values_passes_only_with_a_waiver():
     result = run_store("prints hashes", connect("Client"), SAME_HASHES)
+    assert result.verdict == "INCONCLUSIVE"
+    assert result.results.sentence.startswith("validity not checked")
+    result = run_store("prints hashes", connect("Client"), SAME_HASHES, "waived = ('validity',)")
     assert result.verdict == "PASS"
     assert {"agreement", "catch-up", "linearizability"} <= made_checks(result)
-    assert made_checks(result).isdisjoint({"validity", "acknowledged"})
+    assert status_of(result)["validity"] == "waived"
+    assert status_of(result)["acknowledged writes"] == "checked"  # by the final reads
 
 
 def test_stuck_learner_fails_although_the_log_does_not_show_the_values():

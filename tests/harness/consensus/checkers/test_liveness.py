@@ -5,9 +5,13 @@ from msgspec.structs import replace
 
 from harness.checkers.blackbox.facts import FINISHED_NOTE
 from harness.checkers.case import Case
+from harness.checkers.coverage import derive_verdict
+from harness.checkers.properties import decide
 from harness.consensus.checkers import liveness, quiet_periods
+from harness.consensus.checkers.demands import consensus_demands
 from harness.record.excuses import UNLEARNED_INSTANCE, Excuse
 from harness.record.line_authors import note_author
+from harness.record.properties import Property, Status
 from harness.record.results import Verdict
 from harness.record.rows import FaultEvent
 from nemesis.plan import SECOND, Workload
@@ -34,6 +38,11 @@ class Run(Record):
     def verdict(self, check):
         result = check(self.case())
         return NOT_DEMANDED if result.verdict is Verdict.PASS and not result.coverage.total else result.verdict
+
+    def status(self, name):
+        case = self.case()
+        checks = [derive_verdict(check(case)) for check in (PROGRESS, CATCH_UP)]
+        return next(one.status for one in decide(consensus_demands(case), checks).properties if one.name is name)
 
     def assert_overdue_from(self, due_s, check):
         for self.ended_s, expected in [(due_s - 0.001, Verdict.INCONCLUSIVE), (due_s, Verdict.FAIL)]:
@@ -193,7 +202,7 @@ def test_nothing_is_demanded_without_a_living_learner(run):
         ({"acceptors": 5, "vote_quorum": 4}, [1, 2], False),
     ],
 )
-def test_killed_child_excuses_a_stall_unless_it_was_a_spare_acceptor(run, declared, killed, is_demanded):
+def test_stall_after_a_killed_child_is_a_doubt_unless_that_was_a_spare_acceptor(run, declared, killed, is_demanded):
     """The processes 1 to 5 of n1 vote, and the last also learns."""
     run.declared |= VOTES | declared
     for pid in range(1, 6):
@@ -204,7 +213,7 @@ def test_killed_child_excuses_a_stall_unless_it_was_a_spare_acceptor(run, declar
     for pid in killed:
         run.fault("kill", "n1", 3, 3)
         run.rows[-2].evidence[HIT] = {"n1": {"pid": pid}}
-    assert run.verdict(PROGRESS) == (Verdict.FAIL if is_demanded else NOT_DEMANDED)
+    assert run.verdict(PROGRESS) == (Verdict.FAIL if is_demanded else Verdict.INCONCLUSIVE)
     assert (liveness.QUEUE_LOCK in PROGRESS(run.case()).summary) == bool(killed)
 
 
@@ -249,12 +258,39 @@ def test_one_new_decision_is_progress(stuck):
     assert (result.verdict, result.coverage.checked) == (Verdict.PASS, 1)
 
 
-@pytest.mark.parametrize(("received", "checked"), [("", 0), (r"submitting (?P<value>.*)", 1)])
-def test_run_without_a_new_value_has_checked_only_its_receipts(run, received, checked):
+@pytest.mark.parametrize("received", ["", r"submitting (?P<value>.*)"])
+@pytest.mark.parametrize(("is_waiting", "expected"), [(False, Status.CHECKED), (True, Status.UNCHECKED)])
+def test_program_without_a_new_value_has_progressed_unless_it_waits_for_its_last(run, received, is_waiting, expected):
     run.declared["received"] = received
     run.decide(1, 0, "a")
-    coverage = PROGRESS(run.case()).coverage
-    assert (coverage.checked, coverage.optional) == (checked, True)
+    if is_waiting:
+        run.log(2, "submitting b")
+        run.ended_s = HEALED_S + 1
+    assert run.status(Property.PROGRESS) is expected
+
+
+@pytest.mark.parametrize(
+    ("children_at_end", "learns_again", "expected"),
+    [
+        pytest.param([1, 2], False, Status.CHECKED, id="it stays dead"),
+        pytest.param([1, 2, 4], True, Status.CHECKED, id="its successor learns"),
+        pytest.param([1, 2, 4], False, Status.UNCHECKED, id="its successor hangs"),
+    ],
+)
+def test_killed_child_must_learn_again_if_it_is_replaced(run, children_at_end, learns_again, expected):
+    run.declared["learned"] = r"(?P<agent>\w+) learned (?P<instance>\d+) (?P<value>.*)"
+    lines = [(1, "p learned 0 a", 1), (1, "q learned 0 a", 2), (1, "r learned 0 a", 3), (11, "submitting b", 1)]
+    lines += [(12, "p learned 1 b", 1), (12, "q learned 1 b", 2)] + [(12, "r learned 1 b", 4)] * learns_again
+    run.log(0.5, "submitting a", ("n2",))
+    for position, (at_s, text, pid) in enumerate(lines):
+        note_author(run.directory / "logs/n1.1.log", position, pid)
+        run.log(at_s, text)
+    for at_s, text in [(1, "s learned 0 a"), (12, "s learned 1 b")]:
+        run.log(at_s, text, NODES[1:])
+    run.fault("kill", "n1", 3, 3)
+    run.rows[-2].evidence[HIT] = {"n1": {"pid": 3, "children": 3}}
+    run.note(31, "alive", n1=children_at_end, n2=[], n3=[])
+    assert run.status(Property.CATCHING_UP) is expected
 
 
 @pytest.mark.parametrize(("has_learned", "expected"), [(True, Verdict.INCONCLUSIVE), (False, NOT_DEMANDED)])
@@ -397,14 +433,14 @@ def test_learner_may_exit_only_when_it_has_learned_all_values_of_the_program(run
     assert blamed == ([] if has_learned_all and not has_load else list(quitters))
 
 
-@pytest.mark.parametrize("check", [PROGRESS, CATCH_UP])
-@pytest.mark.parametrize(("has_load", "expected"), [(True, Verdict.INCONCLUSIVE), (False, NOT_DEMANDED)])
-def test_program_that_exits_under_the_load_does_not_pass(run, check, has_load, expected):
+@pytest.mark.parametrize("name", [Property.PROGRESS, Property.CATCHING_UP])
+@pytest.mark.parametrize(("has_load", "expected"), [(True, Status.UNCHECKED), (False, Status.NOT_APPLICABLE)])
+def test_program_that_exits_under_the_load_does_not_pass(run, name, has_load, expected):
     run.declared["has_load"] = has_load
     run.alive = ()
     run.decide(1, 0, "a")
     run.rows += [FaultEvent(ns(2), "note", -1, FINISHED_NOTE, (node,), {}) for node in NODES]
-    assert run.verdict(check) == expected
+    assert run.status(name) is expected
 
 
 @pytest.mark.parametrize("learned", [r"learned (?P<instance>\d+) (?P<value>.*)", r"learned \d+ (?P<value>.*)"])
@@ -425,9 +461,18 @@ def test_learner_has_caught_up_only_if_it_learns_a_new_value(run, learned, crash
         assert CATCH_UP(run.case()).summary == "n1, n2 and n3 caught up"
 
 
-def test_no_learner_has_caught_up_without_a_new_value(run):
+@pytest.mark.parametrize(
+    ("declared", "expected"),
+    [
+        pytest.param({"has_load": True}, Status.UNCHECKED, id="the harness submits values"),
+        pytest.param({"has_load": True, "waived": ("progress",)}, Status.CHECKED, id="progress is waived"),
+        pytest.param({}, Status.CHECKED, id="the program has submitted all its values"),
+    ],
+)
+def test_learner_needs_a_new_value_to_have_caught_up_if_one_must_be_decided(run, declared, expected):
+    run.declared |= declared
     run.decide(1, 0, "a")
-    assert run.outcome("catch-up") == "not tested"
+    assert run.status(Property.CATCHING_UP) is expected
 
 
 def test_learner_that_replays_its_log_gets_more_time_for_a_new_value(run):

@@ -1,0 +1,48 @@
+"""Which properties a run of the built-in Paxos must show, given its plan."""
+
+from harness.checkers.case import Case
+from harness.checkers.properties import Demand, Demands, beyond_model, checked_by, not_applicable
+from harness.checkers.recorded import linearizable
+from harness.paxos.checkers import agreement, crashes, durability, invariants, liveness, validity, witness
+
+
+def paxos_demands(case: Case) -> Demands:
+    if case.plan.steps:
+        return _of_steps()
+    of_learners = checked_by(agreement.NAME)
+    if len(case.roster.learner_names) < 2:
+        of_learners = not_applicable("the cluster has one learner", agreement.NAME)
+    of_writes = _unless_majority_is_lost(case, durability.NAME)
+    if case.calls and all(map(case.is_read, case.calls)):
+        of_writes = not_applicable("the workload never writes", durability.NAME)
+    return Demands(
+        agreement=of_learners,
+        validity=checked_by(validity.NAME),
+        votes=checked_by(invariants.NAME),
+        acknowledged_writes=of_writes,
+        client_results=checked_by(witness.NAME, linearizable.NAME),
+        progress=_unless_majority_is_lost(case, liveness.NAME),
+        catching_up=_unless_majority_is_lost(case, liveness.NAME),
+        no_crash=checked_by(crashes.NAME),
+    )
+
+
+def _of_steps() -> Demands:
+    undecided = "the plan's steps end before that"
+    no_clock = "a plan with steps has no clock, and is never healed"
+    return Demands(
+        agreement=not_applicable(undecided, agreement.NAME),
+        validity=not_applicable(undecided, validity.NAME),
+        votes=checked_by(invariants.NAME),
+        acknowledged_writes=not_applicable(undecided, durability.NAME),
+        client_results=not_applicable(undecided, witness.NAME, linearizable.NAME),
+        progress=not_applicable(no_clock, liveness.NAME),
+        catching_up=not_applicable(no_clock, liveness.NAME),
+        no_crash=checked_by(crashes.NAME),
+    )
+
+
+def _unless_majority_is_lost(case: Case, check: str) -> Demand:
+    if reasons := crashes.lost_majority(case):
+        return beyond_model(reasons[0], check)
+    return checked_by(check)
