@@ -22,6 +22,8 @@ EARLIER_S = 0.5
 ACTION_TIMEOUT_S = 5.0
 SECRET = "known to the nodes and clients of every run"
 """Each run has a network of its own, so this protects nothing, and need not be private."""
+KEY_LOG = "/dev/shm/tls-keys"
+"""With it, an explanation can decrypt the messages. Each node has its own /dev/shm, where no file counts as data."""
 
 
 def snapshots_keep_the_state(run: Any) -> Iterable[object]:
@@ -81,7 +83,7 @@ class PaxosServer(System):
         return [[*self.command(node, cluster), *self.arguments, "--init"]]
 
     def environment(self, node: Node, cluster: Cluster) -> dict[str, str]:
-        return {"PAXOS_SECRET": SECRET}
+        return {"PAXOS_SECRET": SECRET, "SSLKEYLOGFILE": KEY_LOG}
 
     def connect(self, node: Node, cluster: Cluster) -> Client:
         planned_s = self._planned_load.operation_timeout_s or self.operation_timeout_s

@@ -152,9 +152,9 @@ class TcpClientNetwork:
         assert stream is not None
         if event & select.POLLOUT:
             stream.flush()
-        proof_steps = stream.proof_steps
+        was_established = stream.tls.is_established
         frames = stream.receive() if event != select.POLLOUT else []
-        if stream.proof_steps > proof_steps:
+        if stream.tls.is_established and not was_established:
             server.owes_answer_since_s = time.monotonic()
         try:
             for frame in frames:

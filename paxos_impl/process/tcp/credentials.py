@@ -1,4 +1,4 @@
-"""What a node or a client proves itself with: a TLS context, or else the cluster's secret."""
+"""What a node or a client proves itself with: a TLS context with a certificate, or else the cluster's secret."""
 
 import os
 import secrets
@@ -86,5 +86,5 @@ def credentials_of(ssl: SSLContext | None, secret: str | None) -> Credentials:
     if not isinstance(ssl, SSLContext):
         raise SetupError(f"ssl is {ssl!r}; it must be an ssl.SSLContext, or None")
     if secret is not None:
-        raise SetupError("with TLS, certificates replace the secret; give either ssl or secret")
+        raise SetupError("certificates replace the secret; give either ssl or secret")
     return ssl

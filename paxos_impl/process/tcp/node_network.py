@@ -188,7 +188,7 @@ class NodeNetwork:
     def _read(
         self, connection: _Connection, now_s: float, from_peers: list[Delivery], from_clients: list[Delivery]
     ) -> None:
-        proof_steps = connection.stream.proof_steps
+        was_established = connection.stream.tls.is_established
         frames = connection.stream.receive()
         frame = b""
         try:
@@ -205,7 +205,7 @@ class NodeNetwork:
                 self._raise_if_refusal(connection, wire.decode_hello(frame))
             raise BadInput(f"a frame cannot be decoded ({str(error)[:100]!r})") from error
         # A handshake gets no more time for trickling bytes.
-        if connection.sender != NO_NODE or connection.stream.proof_steps > proof_steps:
+        if connection.sender != NO_NODE or connection.stream.tls.is_established != was_established:
             connection.heard_s = now_s
 
     def _raise_if_refusal(self, connection: _Connection, answer: wire.Hello | wire.Refusal) -> None:

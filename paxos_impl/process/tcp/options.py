@@ -20,7 +20,7 @@ def add_cluster_option(parser: argparse.ArgumentParser) -> None:
 
 def add_tls_options(parser: argparse.ArgumentParser) -> None:
     add = parser.add_argument
-    add("--certificate", type=Path, metavar="FILE", help="use TLS, with this certificate")
+    add("--certificate", type=Path, metavar="FILE", help="use this certificate instead of the secret")
     add("--key", type=Path, metavar="FILE", help="the certificate's private key")
     add("--ca", type=Path, metavar="FILE", help="accept only nodes and clients with a certificate from this authority")
 

@@ -1,65 +1,21 @@
-"""Stream: sends and receives frames on one TCP connection, without ever blocking. Its methods raise OSError.
+"""Stream: sends and receives frames on one encrypted connection, without ever blocking. Its methods raise OSError.
 
 No frame passes in either direction until the other side has proved itself, with a certificate or with the secret.
 """
 
 import errno
-import inspect
 import os
 import socket
-import ssl
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import Self
 
-from paxos_impl.process.tcp import handshake
 from paxos_impl.process.tcp.addresses import Resolved
-from paxos_impl.process.tcp.credentials import Credentials, Secret
+from paxos_impl.process.tcp.credentials import Credentials
+from paxos_impl.process.tcp.tls import OLD_RELEASE, Tls
 from paxos_impl.process.tcp.wire import HELLO_BYTES_MAX, LENGTH, BadInput
 
 READ_BYTES = 1 << 16
-
-
-class _Tls:
-    """Encrypts and decrypts in memory, so that a stream treats its socket the same with and without TLS."""
-
-    def __init__(self, context: ssl.SSLContext, server_name: str | None) -> None:
-        self._incoming = ssl.MemoryBIO()
-        self._outgoing = ssl.MemoryBIO()
-        self._session = context.wrap_bio(self._incoming, self._outgoing, server_name is None, server_name)
-        self._is_established = False
-        self._waiting = b""
-
-    def encrypt(self, data: bytes) -> bytes:
-        """Return what must be sent now: the handshake's next step, and the data once the handshake is over."""
-        self._waiting += data
-        if self._shake_hands() and self._waiting:
-            self._session.write(self._waiting)
-            self._waiting = b""
-        return self._outgoing.read()
-
-    def decrypt(self, data: bytes) -> bytes:
-        self._incoming.write(data)
-        pieces = []
-        try:
-            while self._shake_hands() and (piece := self._session.read(READ_BYTES)):
-                pieces.append(piece)
-        except ssl.SSLWantReadError:
-            pass
-        return b"".join(pieces)
-
-    def alert(self) -> bytes:
-        """After an error, the message that tells the other side about it."""
-        return self._outgoing.read()
-
-    def _shake_hands(self) -> bool:
-        if not self._is_established:
-            try:
-                self._session.do_handshake()
-            except ssl.SSLWantReadError:
-                return False
-            self._is_established = True
-        return True
 
 
 class Stream:
@@ -75,17 +31,8 @@ class Stream:
         self._socket = sock
         self._is_connecting = server_name is not None
         self._unread = bytearray()
-        self.proof_steps = 0
-        """How many frames of the secret's handshake have arrived. Each may have taken a round trip."""
-        self._held = b""
-        """What is sent once that handshake is over."""
-        self._tls: _Tls | None = None
-        self._handshake: handshake.Steps | None = None
-        if isinstance(credentials, Secret):
-            self._handshake = handshake.call(credentials) if self._is_connecting else handshake.listen(credentials)
-            self.unsent += next(self._handshake)
-        else:
-            self._tls = _Tls(credentials, server_name)
+        self._is_caller = server_name is not None
+        self.tls = Tls(credentials, server_name)
 
     @classmethod
     def dial(cls, address: Resolved, credentials: Credentials, server_name: str) -> Self:
@@ -103,11 +50,7 @@ class Stream:
         return stream
 
     def send(self, data: bytes) -> None:
-        if self._handshake:
-            self._held += data
-            return
-        if self._tls:
-            data = self._tls.encrypt(data)
+        data = self.tls.encrypt(data)
         if self.unsent or self._is_connecting:
             self.unsent += data
             return
@@ -131,15 +74,11 @@ class Stream:
             data = self._socket.recv(READ_BYTES)
         except BlockingIOError:
             return []
-        if not data and self._handshake:
-            raise ConnectionError("it closed the connection unauthenticated; it may use TLS, or an earlier release")
+        if not data and self._is_caller and not self.tls.is_established:
+            raise BadInput(f"it closed the connection during the TLS handshake; {OLD_RELEASE}")
         if not data:
             raise ConnectionError("the other side closed the connection")
-        if self._handshake:
-            self._unread += data
-            return self._authenticate(self._handshake)
-        if self._tls:
-            data = self._decrypt(self._tls, data)
+        data = self._decrypt(data)
         if not self._unread and len(data) >= LENGTH.size:
             (length,) = LENGTH.unpack_from(data)
             if length == len(data) - LENGTH.size <= self.frame_bytes_max:  # the usual case: exactly one frame
@@ -149,35 +88,16 @@ class Stream:
 
     def close(self) -> None:
         self._socket.close()
-        if self._handshake:
-            self._handshake.close()
 
-    def _authenticate(self, steps: handshake.Steps) -> Iterable[bytes]:
-        for frame in self._take_frames():
-            if inspect.getgeneratorstate(steps) == inspect.GEN_CLOSED:  # such as by a KeyboardInterrupt
-                raise BadInput("the handshake has failed")
-            self.proof_steps += 1
-            try:
-                self.unsent += steps.send(frame)
-            except handshake.NotProved as error:
-                with suppress(OSError):
-                    self._socket.send(error.last_words)
-                raise
-            except StopIteration as end:
-                self._handshake = None
-                self.send(end.value + self._held)
-                return self._take_frames()
-        if self.unsent:
-            self.flush()
-        return []
-
-    def _decrypt(self, tls: _Tls, data: bytes) -> bytes:
+    def _decrypt(self, data: bytes) -> bytes:
+        was_established = self.tls.is_established
         try:
-            plain = tls.decrypt(data)
-        except ssl.SSLError:
-            self._socket.send(tls.alert())
+            plain = self.tls.decrypt(data)
+        except OSError:
+            with suppress(OSError):
+                self._socket.send(self.tls.own_records())
             raise
-        if answer := tls.encrypt(b""):
+        if not was_established and (answer := self.tls.own_records()):
             self.unsent += answer
             self.flush()
         return plain

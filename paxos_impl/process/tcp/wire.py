@@ -1,6 +1,6 @@
 """The wire format: frames of MessagePack, each after its length as a 32-bit little-endian number.
 
-First both sides authenticate, with TLS or with ``handshake.py``. Then the side that connects sends a ``Hello``, and the
+It is all encrypted, and first both sides authenticate (``tls.py``). Then the side that connects sends a ``Hello``, and the
 other answers with a ``Hello`` or a ``Refusal``. Every later frame is a list of messages. Nothing is unpickled: frames are
 decoded only into the types named here.
 """
@@ -105,10 +105,6 @@ def frame(content: Hello | Refusal | Sequence[AnyMessage | LogPosition]) -> byte
     if len(body) > _BATCH_BYTES and isinstance(content, Sequence) and len(content) > 1:
         half = len(content) // 2
         return frame(content[:half]) + frame(content[half:])
-    return LENGTH.pack(len(body)) + body
-
-
-def with_length(body: bytes) -> bytes:
     return LENGTH.pack(len(body)) + body
 
 

@@ -1,18 +1,21 @@
 """Only holders of the secret are served, and only they are believed. All sockets are the tests' own."""
 
+import shutil
 import socket
 import stat
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from pathlib import Path
-from ssl import PROTOCOL_TLS_SERVER, SSLContext
+from ssl import CERT_NONE, PROTOCOL_TLS_SERVER, SSLContext
 
 import pytest
 
 from paxos_impl import Admin, KeyValueStore, NotExecuted, SetupError, connect, serve
-from paxos_impl.process.tcp import handshake, wire
 from paxos_impl.process.tcp.credentials import Secret
+from paxos_impl.process.tcp.options import tls_contexts
+from paxos_impl.process.tcp.tls import Tls
 from tests.paxos_impl.process.test_admin import PATIENCE_S, Servers
+from tests.paxos_impl.process.test_tcp import make_certificate
 
 RIGHT = "the right secret, long enough"
 WRONG = "the wrong secret, long enough"
@@ -25,69 +28,68 @@ def home(tmp_path, monkeypatch):
     return tmp_path / "home"
 
 
-def bodies(data):
-    while data:
-        end = wire.LENGTH.size + wire.LENGTH.unpack_from(data)[0]
-        yield data[wire.LENGTH.size : end]
-        data = data[end:]
+def exchange(caller, listener, data=b"a value"):
+    """Send the data each way. Returns all bytes on the wire, and what arrived or went wrong at each end."""
+    ends = [Tls(caller, "localhost"), Tls(listener, None)]
+    outcomes = [b"", b""]
+    pending = [end.encrypt(data) for end in ends]
+    seen = b""
+    for sender, receiver in [(0, 1), (1, 0)] * 3:
+        if pending[sender] and isinstance(outcomes[receiver], bytes):
+            seen += pending[sender]
+            try:
+                outcomes[receiver] += ends[receiver].decrypt(pending[sender])
+            except OSError as error:
+                outcomes[receiver] = str(error)
+            pending[sender] = b""
+            pending[receiver] += ends[receiver].own_records()
+    return seen, *outcomes
 
 
-def started(secret):
-    """A listener that has been opened, and its challenge."""
-    listener = handshake.listen(Secret(secret))
-    next(listener)
-    (question,) = bodies(listener.send(handshake.OPENING))
-    return listener, question
+@pytest.mark.parametrize("secret", [RIGHT, "ä" * 2000])
+@pytest.mark.parametrize("size", [1, 1024, 1025, 20_000])
+def test_data_arrives_whole_but_is_not_on_the_wire(secret, size):
+    data = b"sixteen letters." * size
+    seen, *arrived = exchange(Secret(secret), Secret(secret), data)
+    assert arrived == [data, data]
+    assert data[:16] not in seen
+    assert secret.encode()[:16] not in seen
 
 
-def answering(secret, question):
-    """A caller, its answer, and its own challenge."""
-    caller = handshake.call(Secret(secret))
-    next(caller)
-    return caller, *bodies(caller.send(question))
+def test_both_ends_say_that_the_secrets_differ():
+    _, *errors = exchange(Secret(WRONG), Secret(RIGHT))
+    assert all("its secret differs from the argument secret" in error for error in errors)
 
 
-def finish(steps, *frames):
-    """Returns the last frames that these steps send."""
-    for frame in frames[:-1]:
-        steps.send(frame)
-    with pytest.raises(StopIteration) as end:
-        steps.send(frames[-1])
-    return list(bodies(end.value.value))
+@pytest.mark.skipif(not shutil.which("openssl"), reason="openssl is not installed")
+def test_no_certificate_stands_in_for_the_secret(tmp_path, monkeypatch):
+    certificate = make_certificate(tmp_path, "any")
+    monkeypatch.setenv("SSL_CERT_FILE", str(certificate))
+    contexts = tls_contexts(certificate, None, certificate)
+    assert exchange(contexts["peer_ssl"], contexts["ssl"])[1:] == (b"a value", b"a value")
+    _, at_caller, at_listener = exchange(contexts["peer_ssl"], Secret(RIGHT))
+    assert "use the secret?" in at_caller
+    assert "use certificates?" in at_listener
+    contexts["ssl"].verify_mode = CERT_NONE
+    _, at_caller, at_listener = exchange(Secret(RIGHT), contexts["ssl"])
+    assert "use certificates?" in at_caller
+    assert "use the secret?" in at_listener
 
 
-def test_answers_count_only_for_their_own_challenge_and_direction():
-    listener, question = started(RIGHT)
-    caller, answer, own_question = answering(RIGHT, question)
-    (proof,) = finish(listener, answer, own_question)
-    assert finish(caller, proof) == []
-
-    with pytest.raises(handshake.NotProved, match="differs"):
-        finish(started(RIGHT)[0], answer, own_question)
-    with pytest.raises(handshake.NotProved, match="does not hold"):
-        finish(answering(RIGHT, question)[0], proof)
-    caller, _, own_question = answering(RIGHT, question)
-    _, reflected, _ = answering(RIGHT, own_question)
-    with pytest.raises(handshake.NotProved, match="does not hold"):
-        finish(caller, reflected)
-
-
-def test_client_sends_no_command_to_a_server_without_the_secret():
-    def greet(listener):
-        received = b""
-        with listener.accept()[0] as sock, suppress(ConnectionError):
-            sock.sendall(wire.with_length(started(WRONG)[1]) + wire.frame(wire.Hello(wire.VERSION, "paxos", 0)))
-            while data := sock.recv(1 << 16):
-                received += data
-        return received
+def test_caller_names_the_upgrade_when_a_node_hangs_up_as_an_old_release_does():
+    def hang_up(listener):
+        with suppress(OSError):
+            while True:
+                with listener.accept()[0] as sock:
+                    sock.recv(1 << 16)
 
     with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor() as pool:
-        received = pool.submit(greet, listener)
-        client = connect(f"127.0.0.1:{listener.getsockname()[1]}", secret=RIGHT, timeout_s=0.3)
-        with client, pytest.raises(NotExecuted):
-            client.call("write", "k", "v")
-        assert len(list(bodies(received.result(PATIENCE_S)))) <= 3  # the opening, an answer and a challenge
-        assert b"paxos-hello" not in received.result()
+        pool.submit(hang_up, listener)
+        address = f"127.0.0.1:{listener.getsockname()[1]}"
+        try:
+            assert "0.12 or earlier" in str(Admin(address, secret=RIGHT, timeout_s=PATIENCE_S).status())
+        finally:
+            listener.shutdown(socket.SHUT_RDWR)
 
 
 @pytest.mark.slow

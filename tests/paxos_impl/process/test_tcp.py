@@ -5,7 +5,6 @@ import socket
 import ssl
 import subprocess
 import sys
-import threading
 import time
 from contextlib import ExitStack, closing, suppress
 from multiprocessing.connection import wait
@@ -21,22 +20,46 @@ from benchmarks.peers import free_ports
 from paxos_impl import Admin, NotExecuted, SetupError, connect
 from paxos_impl.messages import Accept, Command, Request
 from paxos_impl.process.identity import open_identity
-from paxos_impl.process.tcp import handshake, node_network, wire
+from paxos_impl.process.tcp import node_network, wire
 from paxos_impl.process.tcp.addresses import Address, parse_address, parse_addresses
 from paxos_impl.process.tcp.admission import Admission
 from paxos_impl.process.tcp.command_line import main
 from paxos_impl.process.tcp.credentials import Secret
 from paxos_impl.process.tcp.node_network import NodeNetwork
+from paxos_impl.process.tcp.tls import Tls
 
 PATIENCE_S = 60
 MACHINE = f"{Path(__file__).with_name('machines.py')}:Journal"
 SECRET = Secret("the secret of these tests")
 CLIENT_HELLO = wire.frame(wire.Hello(wire.VERSION, "paxos", 5000))
-OPENING = wire.with_length(handshake.OPENING)
+OPENING = Tls(SECRET, "").encrypt(b"")
 REQUEST = Request(Command(5000 << 32, 0, 0, "open", ""))
 
 
 # -- one node's network, driven by the test ---------------------------------------------------------------------------
+
+
+def with_length(body):
+    return wire.LENGTH.pack(len(body)) + body
+
+
+class Encrypted:
+    """A socket whose bytes pass through TLS."""
+
+    def __init__(self, sock, tls):
+        self.raw = sock
+        self.tls = tls
+        self.shutdown = sock.shutdown
+        self.close = sock.close
+
+    def sendall(self, data):
+        self.raw.sendall(self.tls.encrypt(data))
+
+    def recv(self, size):
+        while data := self.raw.recv(size):
+            if plain := self.tls.decrypt(data):
+                return plain
+        return b""
 
 
 class Endpoint:
@@ -58,18 +81,13 @@ class Endpoint:
 
     def open(self, data):
         """Prove the secret, and then send the data."""
-        steps = handshake.call(SECRET)
-        sock = self.open_as_stranger(next(steps))
-        sock.sendall(steps.send(self.next_frame(sock)))
-        with pytest.raises(StopIteration):
-            steps.send(self.next_frame(sock))
-        sock.sendall(data)
-        return sock
-
-    def next_frame(self, sock):
-        self.run_until(lambda: wait([sock], 0))
-        (length,) = wire.LENGTH.unpack(sock.recv(wire.LENGTH.size))
-        return sock.recv(length)
+        tls = Tls(SECRET, "")
+        sock = self.open_as_stranger(tls.encrypt(data))
+        while not tls.is_established:
+            self.run_until(lambda: wait([sock], 0))
+            tls.decrypt(sock.recv(1 << 16))
+        sock.sendall(tls.own_records())
+        return Encrypted(sock, tls)
 
     def open_as_stranger(self, data):
         sock = self.cleanup.enter_context(socket.create_connection(self.listener.getsockname()))
@@ -117,15 +135,14 @@ def endpoint(tmp_path):
 
 BAD_INPUT = {
     "an HTTP request": b"GET / HTTP/1.1\r\n\r\n",
-    "an empty frame": wire.with_length(b""),
+    "an empty frame": with_length(b""),
     "a request without a greeting": wire.frame([REQUEST]),
     "another version": wire.frame(wire.Hello(99, "paxos", 5000)),
     "another cluster": wire.frame(wire.Hello(wire.VERSION, "other", 5000)),
     "the supervisor's address": wire.frame(wire.Hello(wire.VERSION, "paxos", 0xFFFF_FFFF)),
     "a huge frame": CLIENT_HELLO + wire.LENGTH.pack(1 << 31) + b"x",
-    "a pickle": CLIENT_HELLO + wire.with_length(b"cos\nabort\n(tR."),
-    "deep nesting": CLIENT_HELLO
-    + wire.with_length(msgspec.msgpack.encode([REQUEST])[:-1] + b"\x91" * 30_000 + b"\xc0"),
+    "a pickle": CLIENT_HELLO + with_length(b"cos\nabort\n(tR."),
+    "deep nesting": CLIENT_HELLO + with_length(msgspec.msgpack.encode([REQUEST])[:-1] + b"\x91" * 30_000 + b"\xc0"),
     "a client that proposes": CLIENT_HELLO + wire.frame([Accept((9, 0), 1, (), 0)]),
 }
 
@@ -144,7 +161,7 @@ def test_nothing_of_a_stranger_is_decoded_or_answered(endpoint, monkeypatch):
     greetings = [CLIENT_HELLO, endpoint.peer_hello()]
     for decoder in ("decode_hello", "decode_requests", "decode_messages"):
         monkeypatch.setattr(wire, decoder, lambda _: pytest.fail("it was decoded"))
-    pieces = st.sampled_from([OPENING, *greetings, wire.frame([REQUEST])]) | st.binary().map(wire.with_length)
+    pieces = st.sampled_from([OPENING, *greetings, wire.frame([REQUEST])]) | st.binary().map(with_length)
 
     @given(st.lists(pieces, max_size=5))
     def check(frames):
@@ -156,6 +173,24 @@ def test_nothing_of_a_stranger_is_decoded_or_answered(endpoint, monkeypatch):
     assert endpoint.received == []
 
 
+@pytest.mark.parametrize("opening", [with_length(b"paxos_impl secret 1"), CLIENT_HELLO], ids=["0.12", "earlier"])
+def test_node_names_the_upgrade_when_an_old_release_calls(endpoint, opening):
+    endpoint.answer_before_closing(endpoint.open_as_stranger(opening))
+    (warning,) = endpoint.warnings
+    assert "0.12 or earlier" in warning
+
+
+def test_altered_record_closes_its_connection(endpoint):
+    sock = endpoint.open(CLIENT_HELLO)
+    assert endpoint.delivers(sock, REQUEST)
+    endpoint.received.clear()
+    record = bytearray(sock.tls.encrypt(wire.frame([REQUEST])))
+    record[10] ^= 1
+    sock.raw.sendall(record)
+    endpoint.answer_before_closing(sock.raw)
+    assert endpoint.received == []
+
+
 def test_arbitrary_bytes_never_raise(endpoint):
     good = wire.frame([REQUEST])
 
@@ -163,7 +198,7 @@ def test_arbitrary_bytes_never_raise(endpoint):
         st.sampled_from([b"", CLIENT_HELLO, endpoint.peer_hello()]), st.integers(0, len(good)), st.binary(max_size=40)
     )
     def check(greeting, kept, noise):
-        with closing(endpoint.open(greeting + wire.with_length(good[4:kept] + noise) + noise)) as sock:
+        with closing(endpoint.open(greeting + with_length(good[4:kept] + noise) + noise)) as sock:
             with suppress(OSError):
                 sock.shutdown(socket.SHUT_WR)
             endpoint.answer_before_closing(sock)
@@ -174,8 +209,9 @@ def test_arbitrary_bytes_never_raise(endpoint):
 
 def test_frames_may_arrive_byte_by_byte(endpoint):
     sock = endpoint.open(b"")
-    for byte in CLIENT_HELLO + wire.frame([REQUEST]) * 2:
-        sock.sendall(bytes([byte]))
+    records = [sock.tls.encrypt(bytes([byte])) for byte in CLIENT_HELLO]
+    for byte in b"".join(records) + sock.tls.encrypt(wire.frame([REQUEST]) * 2):
+        sock.raw.sendall(bytes([byte]))
         endpoint.received += endpoint.network.receive(1)
     endpoint.run_until(lambda: len(endpoint.received) == 2)
     assert endpoint.received == [(5000, 0, [REQUEST])] * 2
@@ -222,14 +258,12 @@ def test_strangers_cannot_lock_a_peer_or_a_client_out(tmp_path, monkeypatch):
 def test_silent_peer_and_unfinished_handshake_are_closed_but_an_idle_client_is_not(endpoint, monkeypatch):
     client = endpoint.open(CLIENT_HELLO)
     assert endpoint.delivers(client, REQUEST)
-    threads = set(threading.enumerate())
     silent = [endpoint.open(data) for data in (endpoint.peer_hello(), CLIENT_HELLO[:5])]
     silent += [endpoint.open_as_stranger(data) for data in (b"", OPENING[:5], OPENING)]
-    endpoint.next_frame(silent[-1])
+    endpoint.run_until(lambda: wait([silent[-1]], 0))
     monkeypatch.setattr(node_network, "SILENCE_S", 0.05)
     for sock in silent:
         endpoint.answer_before_closing(sock)
-    endpoint.run_until(lambda: set(threading.enumerate()) <= threads)
     assert endpoint.delivers(client, REQUEST)
 
 

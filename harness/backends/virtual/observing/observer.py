@@ -15,6 +15,7 @@ from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.tracee import Thread, signed
 from harness.backends.virtual.kernel.x86_64 import NAMES
 from harness.backends.virtual.network.tcp import TcpSocket
+from harness.backends.virtual.observing.decryption import Decryption
 from harness.backends.virtual.observing.files import FileObserver
 from harness.backends.virtual.observing.log import ObservationLog, values_of
 from harness.backends.virtual.observing.pending import waits_of
@@ -49,6 +50,7 @@ class _Stream:
 
     connection: int
     is_reverse: bool
+    decryption: Decryption
     sent_bytes: int = 0
     inbox: Inbox = field(default_factory=Inbox)
     in_flight: deque[tuple[int, int]] = field(default_factory=deque)
@@ -77,12 +79,13 @@ class Observer:
     def sent(self, thread: Thread | None, sock: TcpSocket, data: bytes) -> None:
         """``thread`` is None if the send was deferred, so that the thread has gone on since."""
         stream = _stream_of(sock)
-        message = self._message(sock.target, stream.connection, data, stream.tail)
+        plain = stream.decryption.sent(thread, data, is_reverse=stream.is_reverse) or data
+        message = self._message(sock.target, stream.connection, plain, stream.tail)
         message.pid = thread.process.pid if thread else 0
         message.thread = thread.tid if thread else 0
         message.is_reverse = stream.is_reverse
         tail_bytes = max(self._log.finder.longest_bytes, CONTEXT_BYTES)
-        stream.tail = (stream.tail + data[-tail_bytes:])[-tail_bytes:]
+        stream.tail = (stream.tail + plain[-tail_bytes:])[-tail_bytes:]
         stream.sent_bytes += len(data)
         stream.in_flight.append((stream.sent_bytes, self._log.add(self._machine.name, message, thread)))
 
@@ -217,5 +220,8 @@ def _inbox_of(receiver: TcpSocket) -> Inbox:
 def _stream_of(sock: TcpSocket) -> _Stream:
     if sock not in _streams:
         opposite = _streams.get(sock.peer) if sock.peer is not None else None
-        _streams[sock] = _Stream(opposite.connection if opposite else next(_connection_numbers), opposite is not None)
+        if opposite is None:
+            _streams[sock] = _Stream(next(_connection_numbers), False, Decryption())
+        else:
+            _streams[sock] = _Stream(opposite.connection, True, opposite.decryption)
     return _streams[sock]
