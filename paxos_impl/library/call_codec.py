@@ -26,6 +26,7 @@ class CallCodec:
     def __init__(self, machine: Callable[[], StateMachine] | None = None) -> None:
         """Without ``machine``, only calls that name a method are typed. Raises SetupError."""
         self._class = StateMachine if machine is None else class_of(machine)
+        self.machine = None if machine is None else self._class
         self._commands = commands_of(self._class) if has_typed_commands(self._class) else {}
         self._pack_untyped = pack_described if has_typed_commands(self._class) else pack_for_apply
         self._known: dict[Operation, tuple[str, Method]] = {}

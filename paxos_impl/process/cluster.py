@@ -31,7 +31,8 @@ from paxos_impl.process.agent_reports import AgentReports, ReportingMonitor
 from paxos_impl.process.clients.blocking import Client
 from paxos_impl.process.clients.pool import TIMEOUT_S
 from paxos_impl.process.descriptors import Descriptor, drop_descriptors, open_descriptors, shared_descriptors
-from paxos_impl.process.founding import check_working_directory, record_working_directory
+from paxos_impl.process.entrance import CLOSED, Entrance, check_open
+from paxos_impl.process.founding import check_cluster_directory, record_cluster
 from paxos_impl.process.identity import (
     LOCAL_CLUSTER,
     DirectoryLock,
@@ -42,8 +43,7 @@ from paxos_impl.process.identity import (
 from paxos_impl.process.local_directories import begin_incarnations
 from paxos_impl.process.mailbox import Mailbox
 from paxos_impl.process.monitor import Monitor
-from paxos_impl.process.network import ClientNetwork, QueueClientNetwork, random_client_address
-from paxos_impl.process.router import Router, attach_to_router
+from paxos_impl.process.router import Router
 from paxos_impl.process.safety.parts import make_parts
 from paxos_impl.process.safety.replay import check_directory
 from paxos_impl.runtime.config import Config
@@ -51,7 +51,6 @@ from paxos_impl.settings import Settings, make_configs
 from paxos_impl.state_machine import StateMachine
 lazy from paxos_impl.process.clients.asynchronous import AsyncClient
 
-_CLOSED = "the cluster is closed"
 _POLL_S = 0.05
 _STOP_S = 5.0
 """When the cluster is closed, an agent is killed once it has been paused, or in one command, for this long."""
@@ -98,12 +97,13 @@ class Cluster:
         self.processes: dict[str, BaseProcess] = {}
         """The latest ``multiprocessing.Process`` of each node, by name."""
         with ExitStack() as cleanup:
+            given = None if directory is None else Path(directory)
             if directory is None:
                 directory = tempfile.mkdtemp(prefix="paxos-")
                 # This runs only in this process, and at its exit only after the agents have ended.
                 cleanup.callback(Finalize(self, shutil.rmtree, (directory,), {"ignore_errors": True}, exitpriority=-1))
             self._directory = Path(directory).absolute()
-            self._prepare_directories(Path(directory), cleanup)
+            self._prepare_directories(given, cleanup)
             self._shared = shared_descriptors()
             self._start_router(cleanup)
             cleanup.callback(self._kill_all)
@@ -112,15 +112,11 @@ class Cluster:
 
     def client(self, timeout_s: float = TIMEOUT_S) -> Client:
         """Return a new client. ``timeout_s`` limits each of its commands."""
-        self._check_open()
-        return Client(self._open_network, timeout_s, self._machine)
+        return Client(self._entrance().open_network, timeout_s, self._machine)
 
     def async_client(self, timeout_s: float = TIMEOUT_S) -> AsyncClient:
         """Like ``client``, for asyncio."""
-        from paxos_impl.process.clients.asynchronous import AsyncClient  # importing asyncio is slow
-
-        self._check_open()
-        return AsyncClient(self._open_network, timeout_s, self._machine)
+        return AsyncClient(self._entrance().open_network, timeout_s, self._machine)
 
     def status(self) -> Status:
         """The leader, and the lag and health of each node."""
@@ -145,7 +141,7 @@ class Cluster:
 
         A replica whose directory was deleted gets the state from the others, and votes again once they have readmitted it.
         """
-        self._check_open()
+        check_open(self._attach)
         self.kill(name)
         self._reports.forget(name)
         self._start([name])
@@ -175,11 +171,12 @@ class Cluster:
 
     # -- starting -----------------------------------------------------------------------------------------------------
 
-    def _prepare_directories(self, given: Path, cleanup: ExitStack) -> None:
+    def _prepare_directories(self, given: Path | None, cleanup: ExitStack) -> None:
         """Create all directories before any agent starts, so that a missing one can later be told from a new one."""
         names = list(self._configs)
         try:
-            check_working_directory(given)
+            if given is not None:
+                check_cluster_directory(given)
             make_directory(self._directory)
             if node := read_identity(self._directory):
                 raise SetupError(
@@ -200,7 +197,8 @@ class Cluster:
             has_run = any(identity and identity.incarnation for identity in identities)
             for name in names:
                 open_identity(self._directory / name, LOCAL_CLUSTER, name, names, rejoin=has_run)
-            record_working_directory(given)
+            if given is not None:
+                record_cluster(given)
         except OSError as error:
             raise SetupError(f"cannot use the directory {self._directory}: {error}") from error
 
@@ -233,30 +231,10 @@ class Cluster:
         self._attach.close()
         drop_descriptors(inherited, self._shared, own)
 
-    def _open_network(self) -> ClientNetwork:
-        address = random_client_address()
-        proposers = next(iter(self._configs.values())).proposers
-        return QueueClientNetwork(Mailbox(self._connect(address, 1), address, 1), proposers, self._trouble)
-
-    def _connect(self, address: int, incarnation: int) -> SeqQueue:
-        """Return a new queue to the router. Raises SetupError."""
-        self._check_open()
-        with ExitStack() as on_failure:
-            try:
-                near, far = SeqQueue.pair()
-                on_failure.callback(far.close)
-                with closing(near):
-                    attach_to_router(self._attach, address, incarnation, near)
-            except ConnectionError as error:
-                raise SetupError(_CLOSED) from error
-            except OSError as error:
-                raise SetupError(f"cannot open a queue to the cluster: {error}") from error
-            on_failure.pop_all()
-        return far
-
-    def _check_open(self) -> None:
-        if self._attach.fileno() < 0:
-            raise SetupError(_CLOSED)
+    def _entrance(self) -> Entrance:
+        """Raises SetupError if the cluster is closed. Each caller gets its own, so that no cycle holds the cluster."""
+        check_open(self._attach)
+        return Entrance(self._attach, next(iter(self._configs.values())).proposers, self._trouble)
 
     def _start(self, names: list[str]) -> None:
         """Start these agents, and wait until they have recovered."""
@@ -275,7 +253,7 @@ class Cluster:
     def _spawn(self, config: Config, incarnation: int) -> AgentProcess:
         name = config.names[config.node]
         directory = self._directory / name
-        own_end = self._connect(config.node, incarnation)
+        own_end = self._entrance().open_queue(config.node, incarnation)
         inherited = open_descriptors()
 
         def prepare(mailbox: Mailbox) -> Monitor:
@@ -293,17 +271,17 @@ class Cluster:
     # -- watching -----------------------------------------------------------------------------------------------------
 
     def _console(self, timeout_s: float) -> LocalConsole:
-        self._check_open()
+        check_open(self._attach)
         return LocalConsole(list(self._configs), self._open_link, timeout_s)
 
     def _open_link(self, name: str, until_s: float) -> QueueLink:
         if os.getpid() == self._owner and not self.processes[name].is_alive():
             raise ConnectionError("it is not running")
-        return QueueLink(self._open_network(), self._configs[name].node, until_s)
+        return QueueLink(self._entrance().open_network(), self._configs[name].node, until_s)
 
     def _trouble(self) -> str:
         if self._attach.fileno() < 0:
-            return _CLOSED
+            return CLOSED
         if os.getpid() != self._owner:
             return ""  # the reports and the processes are the parent's
         self._reports.read()

@@ -14,6 +14,7 @@ import pkgutil
 import resource
 import signal
 import sys
+import tempfile
 import traceback
 from importlib import import_module
 from pathlib import Path
@@ -101,6 +102,8 @@ def _guarded_answer(request: Request) -> object:
         _lower_limit(resource.RLIMIT_CORE, 0)
         _lower_limit(resource.RLIMIT_CPU, PROCESSOR_LIMIT_S)
         _lower_limit(resource.RLIMIT_AS, MEMORY_LIMIT_BYTES)
+    elif isinstance(request, requests.CheckLibrary | requests.CheckTour | requests.MeasureLibrary):
+        os.environ["PAXOS_HOME"] = tempfile.mkdtemp(dir=request.store)  # its records concern no other run
     try:
         return _answer(request)
     except Exception as error:

@@ -11,6 +11,7 @@ from typing import Any, Concatenate, Self, overload
 from paxos_impl.errors import CallError, NotExecuted
 from paxos_impl.library.call_codec import CallCodec
 from paxos_impl.process.clients.channel import CLOSED, Answer, Channel, not_executed
+from paxos_impl.process.clients.passing import passable
 from paxos_impl.process.clients.pool import Pool
 from paxos_impl.process.clients.session import CallSession
 from paxos_impl.process.network import ClientNetwork
@@ -20,6 +21,7 @@ AT_ONCE = 128
 """Further commands wait in line, because each running one needs a session."""
 
 
+@passable
 class AsyncClient:
     """Like ``Client``, for asyncio; from ``Cluster.async_client`` or ``connect_async``. Tasks can share it."""
 

@@ -9,6 +9,7 @@ from typing import Any, Concatenate, Self, overload
 from paxos_impl.errors import CallError, NotExecuted, SetupError
 from paxos_impl.library.call_codec import CallCodec
 from paxos_impl.process.clients.channel import CLOSED, RETRY_NS, Answer, Channel, not_executed
+from paxos_impl.process.clients.passing import passable
 from paxos_impl.process.clients.pool import Pool
 from paxos_impl.process.network import ClientNetwork
 from paxos_impl.state_machine import StateMachine
@@ -18,11 +19,12 @@ _GATHER_NS = 10_000_000
 """Commands from a slow source wait this long for more to be sent with."""
 
 
+@passable
 class Client:
     """A connection to a cluster, from ``Cluster.client`` or ``connect``.
 
     It finds the leader, and retries a command until it has a result or ``timeout_s`` has passed. However often a command
-    is retried, it is executed at most once. Threads and forked processes can share a client.
+    is retried, it is executed at most once. Threads can share a client, and ``multiprocessing`` can pass it on.
     """
 
     def __init__(

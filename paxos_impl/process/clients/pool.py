@@ -63,7 +63,7 @@ class Pool:
             raise SetupError(f"timeout_s is {timeout_s!r}; it must be a number above 0")
         self.timeout_ns = int(min(timeout_s, _LONGEST_TIMEOUT_S) * 1e9)
         self.is_closed = False
-        self._open_network = open_network
+        self.open_network = open_network
         self._by_process: dict[int, _Channels] = {}
         self._channels = self._own_channels()
 
@@ -153,7 +153,7 @@ class Pool:
         channels = self._channels
         try:
             channels.opening.append(None)
-            channel = Channel(self._open_network(), self.timeout_ns)
+            channel = Channel(self.open_network(), self.timeout_ns)
             channels.open.add(channel)
         except (OSError, SetupError) as error:
             raise not_executed(f"cannot connect: {error}") from error

@@ -2,6 +2,8 @@
 
 from collections.abc import Iterable
 from contextlib import suppress
+from copy import copy
+from ssl import SSLContext
 
 from paxos_impl.errors import SetupError
 from paxos_impl.process.identity import are_strangers
@@ -32,6 +34,15 @@ class AddressBook:
         self._founding_disks: set[tuple[str, str]] = set()
         self._identity: dict[str, str] = {}
         """The founding directories in the greetings that have identified the cluster."""
+
+    def __getstate__(self) -> object:
+        """For a client that is passed to another process. Other threads may add to the containers meanwhile."""
+        if isinstance(self.credentials, SSLContext):
+            raise SetupError(
+                "Python cannot pass an SSLContext to another process, so a client with a certificate stays in its own; "
+                "call connect in the worker, or start it with fork"
+            )
+        return {name: copy(value) for name, value in vars(self).items()}
 
     def wait_briefly_for_names(self) -> None:
         """Most lookups take less time than the pause after a failed attempt."""

@@ -44,7 +44,5 @@ def connect_async(
     machine: Callable[[], StateMachine] | None = None,
 ) -> AsyncClient:
     """Like ``connect``, for asyncio. It returns at once, so you do not await it."""
-    from paxos_impl.process.clients.asynchronous import AsyncClient  # importing asyncio is slow
-
     book = AddressBook(addresses, cluster, credentials_of(ssl, secret))
     return AsyncClient(partial(TcpClientNetwork, book), timeout_s, machine)

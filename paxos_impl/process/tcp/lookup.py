@@ -19,6 +19,9 @@ class Lookup:
         self._is_name = not self.found
         self.refresh()
 
+    def __reduce__(self) -> tuple[type[Lookup], tuple[Address]]:
+        return Lookup, (self.address,)
+
     def refresh(self) -> None:
         if self._is_name and not (self._thread and self._thread.is_alive()):
             thread = threading.Thread(target=self._look_up, daemon=True)

@@ -17,7 +17,7 @@ from paxos_impl.errors import NodeFailed, SetupError
 from paxos_impl.process.admin.desk import operated
 from paxos_impl.process.agent_process import run_node
 from paxos_impl.process.descriptors import once_released
-from paxos_impl.process.founding import NodeRecord
+from paxos_impl.process.founding import NodeRecord, check_parent
 from paxos_impl.process.identity import (
     DirectoryLock,
     begin_incarnation,
@@ -78,8 +78,8 @@ def serve(
     cluster on the loopback interface.
 
     The node serves only those who hold its ``secret``: by default ``$PAXOS_SECRET``, or else ``~/.paxos_impl/secret``,
-    which it creates. Mutual TLS replaces the secret: ``ssl`` is the context for accepting connections, and ``peer_ssl``
-    that for making them.
+    which it creates. The secret also encrypts all traffic. Certificates can replace it: ``ssl`` is the context for
+    accepting connections, and ``peer_ssl`` that for making them.
 
     With ``join``, a node with an empty directory asks the running cluster at ``addresses`` for its number, and copies
     the state. At a new address, it becomes a member through ``Admin.add``.
@@ -93,6 +93,9 @@ def serve(
     parts = make_parts(machine, settings)
     code = cast("Program", parts.store).code
     path = Path(directory).absolute()
+    if join or rejoin:
+        with _using(path):
+            check_parent(path)
     newcomer = Newcomer(map(str, everyone), cluster=cluster, ssl=peer_ssl, secret=secret) if join else None
     given = [str(one) for one in everyone]
     roster = _find_roster(str(own), given, path, newcomer)
@@ -153,9 +156,10 @@ def init_directory(
     Call it once for each node. Never call it at every start, or a lost directory would pass for a new one.
     Raises SetupError.
     """
-    everyone = [str(one) for one in parse_addresses(addresses)]
+    own = parse_address(address)
+    everyone = parse_addresses(addresses)
     _check_arguments(False, cluster, None, None)
-    node = position_of(str(parse_address(address)), everyone)
+    node = position_of(str(own), [str(one) for one in everyone])
     names = list(make_configs(len(everyone), False, Settings())[0].names)
     path = Path(directory).absolute()
     with _using(path):
@@ -164,6 +168,7 @@ def init_directory(
             if identity := read_identity(path):
                 raise SetupError(f"{path} already holds {identity.agent}; start it without --init")
             open_identity(path, cluster, names[node], names, rejoin=False)
+        NodeRecord(cluster, own, everyone, path).save()
 
 
 @contextmanager

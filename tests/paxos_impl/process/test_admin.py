@@ -27,6 +27,7 @@ class Servers:
         self.founders = ",".join(self.addresses[:3])
         self.admin = Admin(self.addresses, timeout_s=PATIENCE_S)
         self.processes = {}
+        Path("data").mkdir(exist_ok=True)
 
     def run(self, name, words):
         self.processes[name] = multiprocessing.get_context("fork").Process(target=lambda: sys.exit(main(words)))

@@ -9,16 +9,18 @@ from pathlib import Path
 
 import pytest
 
-from paxos_impl import CallError, KeyValueStore, SetupError, connect, init_directory, serve
+from paxos_impl import CallError, Cluster, KeyValueStore, SetupError, connect, init_directory, restore, serve
 from paxos_impl.process.tcp import server
 from paxos_impl.process.tcp.address_book import AddressBook
-from paxos_impl.process.tcp.addresses import parse_address
+from paxos_impl.process.tcp.addresses import Address, parse_address
 from paxos_impl.process.tcp.credentials import Secret
 from paxos_impl.process.tcp.wire import VERSION, BadInput, Hello
 from tests.paxos_impl.process.test_admin import PATIENCE_S, Servers
 
 LOCAL = ["127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"]
 REMOTE = ["a.invalid:1", "b.invalid:1", "c.invalid:1"]
+HOSTS = {"localhost": "127.0.0.1", "this.invalid": "127.0.0.1"}
+"""No name server is asked."""
 
 
 class Started(Exception):
@@ -31,10 +33,16 @@ def _own_machine(tmp_path, monkeypatch):
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path / "tmp"))
     (tmp_path / "tmp").mkdir()
     monkeypatch.chdir(tmp_path)
+    resolve = Address.resolve
+    monkeypatch.setattr(
+        Address, "resolve", lambda one, **_: resolve(Address(HOSTS.get(one.host, one.host), one.port), True)
+    )
 
 
-def starts(directory, addresses=LOCAL, **options):
+def starts(directory, addresses=LOCAL, has_parent=True, **options):
     """Whether the first node gets as far as opening its network. No socket is opened."""
+    if has_parent:
+        Path(directory).parent.mkdir(parents=True, exist_ok=True)
 
     def stop(*_):
         raise Started
@@ -43,7 +51,7 @@ def starts(directory, addresses=LOCAL, **options):
         patch.setattr(server, "_listen", lambda _: Path("/dev/null").open())  # noqa: SIM115
         patch.setattr(server, "NodeNetwork", stop)
         serve(KeyValueStore, addresses[0], addresses, directory, **options)
-    assert ended.type is Started or "--init" in str(ended.value)
+    assert ended.type is Started or ("--init" if has_parent else "does not exist") in str(ended.value)
     return ended.type is Started
 
 
@@ -74,6 +82,7 @@ def test_ports_are_free_once_a_temporary_directory_is_gone_unless_its_path_retur
     assert starts("tmp/first/data")
     shutil.rmtree("tmp/first")
     assert not starts("tmp/first/data")
+    Path("tmp/first").rmdir()
     assert starts("tmp/second/data")
     assert starts("tmp/third/data", [LOCAL[0], "127.0.0.1:4", "127.0.0.1:5"])
 
@@ -93,6 +102,122 @@ def test_node_that_cannot_keep_a_record_founds_only_explicitly():
     assert not starts("data", **options)
     init_directory(LOCAL[0], LOCAL, "data")
     assert starts("data", **options)
+
+
+@pytest.fixture(scope="module")
+def backup(tmp_path_factory):
+    file = tmp_path_factory.mktemp("backup") / "file"
+    with Cluster(KeyValueStore, 1) as cluster:
+        cluster.client(PATIENCE_S).call("write", "k", "v")
+        cluster.backup(file, PATIENCE_S)
+    return file
+
+
+def spelled(host):
+    return [f"{host}:{port}" for port in (1, 2, 3)]
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("maker", ["start", "rejoin", "init", "restore"])
+@pytest.mark.parametrize("place", ["srv", "tmp/run"])
+@pytest.mark.parametrize("first", ["127.0.0.1", "localhost", "[::1]", "this.invalid"])
+@pytest.mark.parametrize("second", ["127.0.0.1", "localhost"])
+def test_whatever_makes_a_directory_records_its_address(maker, place, first, second, backup):
+    addresses = spelled(first)
+    if maker == "restore":
+        restore(backup, f"{place}/data", addresses[0], addresses)
+    elif maker == "init" or (maker == "start" and first == "this.invalid"):
+        init_directory(addresses[0], addresses, f"{place}/data")
+    else:
+        assert starts(f"{place}/data", addresses, rejoin=maker == "rejoin")
+    assert not starts(f"{place}/typo", spelled(second))
+    assert starts(f"{place}/data", addresses)
+
+
+def test_nodes_that_were_not_restored_found_no_cluster_of_their_own(backup):
+    restore(backup, "second", LOCAL[1], LOCAL)
+    assert not starts("first")
+    restore(backup, "first", LOCAL[0], LOCAL)
+    assert starts("first")
+
+
+def test_trial_of_a_backup_does_not_free_the_address(backup):
+    assert starts("data")
+    restore(backup, "tmp/trial/data", LOCAL[0], LOCAL)
+    shutil.rmtree("tmp/trial")
+    assert not starts("typo")
+
+
+@pytest.mark.parametrize("options", [{}, {"rejoin": True}, {"join": True}], ids=str)
+def test_node_creates_no_parent(options):
+    assert not starts("volume/data", has_parent=False, **options)
+    assert not Path("volume").exists()
+
+
+def founds(directory):
+    """Whether a ``Cluster`` gets as far as starting its processes."""
+
+    def stop(*_):
+        raise Started
+
+    with pytest.MonkeyPatch.context() as patch, pytest.raises((Started, SetupError)) as ended:
+        patch.setattr(Cluster, "_start_router", stop)
+        Cluster(KeyValueStore, 1, directory)
+    founds.message = str(ended.value)
+    return ended.type is Started
+
+
+@pytest.mark.parametrize("directory", ["volume", "volume/data", "volume/shop/data", "link/data"])
+@pytest.mark.parametrize("maker", ["start", "restore"])
+def test_cluster_is_not_founded_on_an_empty_mount_point(directory, maker, backup):
+    Path("volume/shop" if "shop" in directory else "volume").mkdir(parents=True)
+    Path("link").symlink_to("volume")
+    if maker == "restore":
+        restore(backup, directory, nodes=1)
+    else:
+        assert founds(directory)
+    Path("volume").rename("unmounted")
+    Path("volume").mkdir()
+    assert not founds(directory)
+    assert "Mount its volume" in founds.message
+    assert not list(Path("volume").iterdir())
+    Path("unmounted").replace("volume")
+    assert founds(directory)
+
+
+def test_node_is_not_founded_on_an_empty_mount_point_at_a_new_address():
+    assert starts("volume/data")
+    Path("volume").rename("unmounted")
+    assert not starts("volume/data", ["127.0.0.1:4"])
+
+
+def test_cluster_starts_afresh_if_its_directory_was_deleted_or_emptied_or_its_record_was():
+    assert founds("data")
+    shutil.rmtree("data")
+    assert founds("data")
+    shutil.rmtree("data/r0")
+    assert founds("data")
+    Path("data").rename("old")
+    Path("data").mkdir()
+    assert not founds("data")
+    Path(founds.message.rpartition("delete ")[2]).unlink()
+    assert founds("data")
+
+
+def test_lasting_home_keeps_no_record_of_a_temporary_cluster(backup):
+    assert founds("tmp/data")
+    restore(backup, "tmp/restored")
+    assert not Path("home").exists()
+
+
+def test_no_cluster_is_founded_until_a_restored_one_has_started(backup):
+    restore(backup, "new/0", nodes=1)
+    assert not founds("new0")
+    assert "new/0" in founds.message
+    assert founds(None)
+    with Cluster(KeyValueStore, 1, "new/0") as cluster:
+        assert cluster.client(PATIENCE_S).call("read", "k") == "v"
+    assert founds("new0")
 
 
 @pytest.mark.parametrize("old", list(itertools.combinations(range(3), 2)))

@@ -96,13 +96,13 @@ def test_backup_of_stopped_nodes(disk):
 def test_restore_of_a_cluster(disk):
     write_backup(disk.root / "backup", contents_with("add"))
     with loses_nothing(disk):
-        restore(disk.root / "backup", disk.root / "new/cluster")
+        restore(disk.root / "backup", disk.root / "cluster")
 
 
 def test_restore_of_one_node(disk):
     write_backup(disk.root / "backup", contents_with("add"))
     with loses_nothing(disk):
-        restore(disk.root / "backup", disk.root / "new/node", "a:2", ["a:1", "a:2", "a:3"])
+        restore(disk.root / "backup", disk.root / "new/node", "127.0.0.1:2", "127.0.0.1:1,127.0.0.1:2")
 
 
 # -- identities ---------------------------------------------------------------------------------------------------------
@@ -344,12 +344,12 @@ def test_clean_stop(disk):
 
 @pytest.mark.slow
 def test_command_and_backup_of_real_processes(disk):
-    with paxos_impl.Cluster(Journal, 1, disk.root / "new/cluster") as cluster:
+    with paxos_impl.Cluster(Journal, 1, disk.root / "cluster") as cluster:
         cluster.client(PATIENCE_S).call("add", "in the backup")
         slot = cluster.backup(disk.root / "backup", PATIENCE_S)
         cluster.client(PATIENCE_S).call("add", "last")
         cluster.kill("r0")
     disk.cut_power()
     assert read_backup(disk.root / "backup")[0].slot == slot
-    with paxos_impl.Cluster(Journal, 1, disk.root / "new/cluster") as cluster:
+    with paxos_impl.Cluster(Journal, 1, disk.root / "cluster") as cluster:
         assert cluster.client(PATIENCE_S).call("values") == ["in the backup", "last"]
