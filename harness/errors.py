@@ -29,6 +29,10 @@ class BuildChanged(WorkersUnusable):
     """A file of the tested build has changed for good, and there is no way to go on with the original."""
 
 
+class Interruption(BaseException):
+    """The harness unwinds a thread from outside. No handler on the way may take it for the failure of a call."""
+
+
 NOT_THE_TESTED_CODE = (HarnessFault, MemoryError)
 """Exceptions that do not indicate a bug in the code under test, even if raised inside it.
 

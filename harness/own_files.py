@@ -8,14 +8,17 @@ import hashlib
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from importlib.util import decode_source
 from pathlib import Path
 from types import ModuleType
 from typing import Any, overload
 
 import harness
 from harness.errors import UserError
+from harness.own_code.calls import UserCodeError, as_raised
+from harness.own_code.modules import keep_importable, run_as_module
+from harness.own_code.places import line_of
 from harness.trust import admit_file
-from paxos_impl.source_modules import importing_from, line_of, run_as_module
 
 
 def is_own_file(name: str) -> bool:
@@ -81,7 +84,7 @@ def load_class(name: str, base: type | tuple[type, ...], what: str) -> type:
 def named_class(name: str) -> Any:
     """What ``FILE.py:Class`` names, whatever its bases. None if that is nothing. Raises UserError."""
     _, _, wanted = name.partition(".py:")
-    return vars(_load(file_of(name))).get(wanted)
+    return getattr(_load(file_of(name)), wanted, None)
 
 
 def _public_name(class_: type) -> str:
@@ -96,16 +99,21 @@ def _load(path: Path) -> ModuleType:
     except OSError as error:
         raise UserError(f"{path}: {error.strerror}; expected FILE.py or FILE.py:Class") from error
     admit_file(path)
+    keep_importable(path.resolve().parent)
     digest = hashlib.sha256(str(path.resolve()).encode() + text).hexdigest()
     name = f"_own_{path.stem}_{digest[:16]}"
     if name in sys.modules:
         return sys.modules[name]
     try:
-        with importing_from(str(path.resolve().parent), first=False):
-            return run_as_module(name, text, str(path), __file__=str(path.resolve()))
-    except (Exception, SystemExit) as error:
-        where = f"{path}{line_of(error, str(path))}"
-        raise UserError(f"{where} cannot be loaded: {type(error).__name__}: {error}") from error
+        return run_as_module(name, decode_source(text), str(path), __file__=str(path.resolve()))
+    except (UserCodeError, SyntaxError, UnicodeDecodeError) as error:
+        raise not_loadable(str(path), error) from error
+
+
+def not_loadable(file: str, error: Exception) -> UserError:
+    """The error to raise for one that arose while the user's file was loaded."""
+    raised = as_raised(error)
+    return UserError(f"{file}{line_of(raised, file)} cannot be loaded: {type(raised).__name__}: {raised}")
 
 
 @contextmanager

@@ -42,7 +42,7 @@ NUMERIC_OPTIONS = {"nodes": int, "clients": int, "keys": int, "value_bytes": int
 """These options may also be given as text, as on the command line."""
 _SYSTEM_FILE = re.compile(r"(?P<file>.*?\.py)(?P<rest>[:\s].*|)", re.DOTALL)
 """``FILE.py``, optionally followed by ``:Class`` or by arguments."""
-VERDICT_PREFIXES = {"FAIL": "", "INCONCLUSIVE": "the run is inconclusive: ", "ERROR": "the harness failed: "}
+VERDICT_PREFIXES = {"FAIL": "", "INCONCLUSIVE": "the run is inconclusive: ", "ERROR": "the run ended with an error: "}
 
 
 @contextmanager

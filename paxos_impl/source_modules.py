@@ -1,4 +1,4 @@
-"""Runs the text of a user's file as a module. The library and the harness load every such file with it.
+"""Runs the text of a user's file as a module. The library loads state machines and planted bugs with it.
 
 The text is compiled each time. Cached bytecode would hide an edit that keeps the file's size and second, and a plan's
 copy of a file has none.
@@ -6,8 +6,6 @@ copy of a file has none.
 
 import sys
 import traceback
-from collections.abc import Iterator
-from contextlib import contextmanager
 from importlib.machinery import ModuleSpec, SourceFileLoader
 from importlib.util import module_from_spec
 from types import ModuleType
@@ -27,19 +25,6 @@ def run_as_module(name: str, source: str | bytes, filename: str, **attributes: s
         del sys.modules[name]
         raise
     return module
-
-
-@contextmanager
-def importing_from(directory: str, *, first: bool) -> Iterator[None]:
-    """Search the directory for imports, before the installed packages or after them."""
-    before = sys.path.count(directory)
-    sys.path.insert(0 if first else len(sys.path), directory)
-    try:
-        yield
-    finally:
-        places = [index for index, entry in enumerate(sys.path) if entry == directory]
-        if len(places) > before:
-            del sys.path[places[0 if first else -1]]
 
 
 def line_of(error: BaseException, filename: str) -> str:

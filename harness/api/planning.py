@@ -27,7 +27,7 @@ from harness.systems.loading.find import DEFAULT_SYSTEM
 from harness.systems.loading.from_plan import named_system
 from harness.systems.loading.pickling import stored
 from harness.systems.system import System
-from harness.workers.time_limit import loading
+from harness.time_limit import loading
 from harness.workloads.specified.loading import is_state_machine
 from nemesis.plan import Plan, SystemUsed
 from nemesis.user_code import UserCode

@@ -6,24 +6,26 @@ Once ``inject`` has been called, ``heal`` is called exactly once, with the same 
 
 import copy
 import inspect
-import traceback
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from pathlib import Path
 from typing import Any, NamedTuple
 
 import psutil
 
 from harness.errors import UserError
+from harness.own_code import calls
+from harness.own_code.calls import UserCodeError, call
 from harness.systems.loading.user_code import loaded
 from nemesis.backend_interface import EndsTheRun, Evidence
 from nemesis.faults import Fault
 from nemesis.faults.evidence import NOT_OBSERVED
 from nemesis.processes import Victim
 
+_BLOCKS = "`inject` and `heal` must return at once; start what lasts in the background, as with subprocess.Popen"
+
 
 class CustomFaultError(UserError, EndsTheRun):
-    """A user's fault has raised an exception. The state of the node is unknown, so the run ends without a verdict."""
+    """A user's fault has raised an exception or blocked. The node's state is unknown, so the run ends without a verdict."""
 
 
 class _Injection(NamedTuple):
@@ -55,8 +57,7 @@ class CustomFaults:
             process = victim.program()
             if process is None:
                 continue
-            instance = template() if inspect.isclass(template) else copy.deepcopy(template)
-            injection = _Injection(victim.name, instance, process)
+            injection = _Injection(victim.name, _instance_of(template, victim.name), process)
             self._unhealed.setdefault(index, []).append(injection)
             if _call(injection.fault.inject, injection) is not False:
                 pids[victim.name] = process.pid
@@ -78,16 +79,27 @@ class CustomFaults:
         return {injection.node for injections in list(self._unhealed.values()) for injection in injections}
 
 
+def _instance_of(template: Any, node: str) -> Any:
+    class_ = template if inspect.isclass(template) else type(template)
+    try:
+        if template is class_:
+            return call(class_, limit_s=calls.FAULT_LIMIT_S)
+        return call(copy.deepcopy, template, limit_s=calls.FAULT_LIMIT_S)
+    except UserCodeError as error:
+        raise _fault_error(class_, node, error) from error
+
+
 def _call(method: Callable[[psutil.Process], object], injection: _Injection) -> object:
     """Returns False if the node's process is gone, as it may be after another fault."""
     try:
-        return method(injection.process)
-    except (Exception, SystemExit) as error:
-        if isinstance(error, psutil.NoSuchProcess) and error.pid == injection.process.pid:
+        return call(method, injection.process, limit_s=calls.FAULT_LIMIT_S)
+    except UserCodeError as error:
+        if isinstance(error.raised, psutil.NoSuchProcess) and error.raised.pid == injection.process.pid:
             return False
-        _, *frames = traceback.extract_tb(error.__traceback__)
-        own_frames = [frame for frame in frames if frame.filename == frames[0].filename]
-        where = f" at {Path(own_frames[-1].filename).name}, line {own_frames[-1].lineno}" if frames else ""
-        raise CustomFaultError(
-            f"your fault {type(injection.fault).__name__} raised {type(error).__name__}{where} on {injection.node}: {error}"
-        ) from error
+        raise _fault_error(type(injection.fault), injection.node, error) from error
+
+
+def _fault_error(class_: type, node: str, error: UserCodeError) -> CustomFaultError:
+    where = f" at {error.place.short()}" if error.place else ""
+    detail = _BLOCKS if error.raised is None else error.detail
+    return CustomFaultError(f"your fault {class_.__name__} {error.event}{where} on {node}: {detail}")

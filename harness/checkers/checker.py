@@ -35,6 +35,8 @@ class Checker:
 
     name: str = ""
     """The name in verdicts and rule ids. By default it comes from the class: ``no-truncation``."""
+    time_limit_s: float | None = None
+    """Seconds after which ``check`` is ended with an error; by default 60. A function may have this attribute too."""
 
     def check(self, run: Recording) -> Iterable[Violation | str] | None:
         """Yield or return a ``run.violation(...)`` or a message for each violation.

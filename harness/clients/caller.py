@@ -15,9 +15,9 @@ from harness.clients.announcing import announced
 from harness.clients.client import NOT_IN_LOAD, Client, Outcome
 from harness.clients.follower_errors import FollowerErrors
 from harness.clients.lost_connections import is_lost_connection
+from harness.own_code.calls import as_raised, attempt
 from harness.record.rows import NO_CONNECTION as NO_CONNECTION
 from harness.redaction.masking import cut
-from harness.systems.async_methods import awaited
 from harness.systems.loading.hooks import trusted_names
 from harness.systems.system import Cluster, Node, Refused, System
 from harness.workloads.answers import UnreadableAnswer
@@ -57,10 +57,10 @@ class Caller:
         raised = None
         try:
             if client.connection is None:
-                client.connection = awaited(self.system.connect(node, self.cluster))
+                client.connection = attempt(self.system.connect, node, self.cluster)
             if isinstance(workload, SpecifiedWorkload):
                 return Outcome("ok", answer=_specified_answer(workload, client.connection, request))
-            answer = recordable(awaited(ask(client.connection, request)))
+            answer = recordable(attempt(ask, client.connection, request, yields=[]))
             return Outcome("ok", answer=workload.convert(request, answer))
         except UnreadableAnswer as error:
             client.declined = False
@@ -80,7 +80,7 @@ class Caller:
 def _specified_answer(workload: SpecifiedWorkload, connection: Any, request: Request) -> Any:
     """Make the call, and return its answer. An expected error is an answer, unless the connection was lost."""
     try:
-        returned = awaited(workload.invoke(connection, request))
+        returned = attempt(workload.invoke, connection, request, yields=[])
     except Exception as error:
         answer = workload.answer_of_error(request, error)
         if answer is None or is_lost_connection(error):
@@ -90,6 +90,7 @@ def _specified_answer(workload: SpecifiedWorkload, connection: Any, request: Req
 
 
 def describe_exception(error: BaseException) -> str:
+    error = as_raised(error)
     first, _, rest = f"{type(error).__name__}: {error}".partition("\n")
     if first.rstrip().endswith(":"):  # the reason follows, as in the errors of gRPC
         first = " ".join([first.rstrip(), *rest.split()])
@@ -114,4 +115,4 @@ def recordable(answer: Any) -> Any:
 def close(connection: Any) -> None:
     """Close a client if it has a ``close`` method. Errors are ignored."""
     with suppress(Exception):
-        awaited(connection.close())
+        attempt(connection.close)

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from harness.clients.caller import close
 from harness.clients.deferred_api import defer_api_functions
 from harness.clients.external import ClientPrograms
-from harness.systems.async_methods import awaited
+from harness.own_code.calls import attempt, leave_time_limits_to_parent
 from harness.systems.loading.from_plan import system_of, system_used
 from harness.systems.loading.hooks import has_hook, specifications_of
 from harness.systems.loading.setup_state import restore
@@ -41,12 +41,13 @@ def call_in_context(channel: SeqQueue, context: Context, function: Callable[...,
     global _context
     _context = context
     defer_api_functions()
+    leave_time_limits_to_parent()
     function(channel, *arguments)
 
 
 def _can_connect(system: System, node: Node, cluster: Cluster) -> bool:
     """The default ``ready`` would call the client's ``read``, which in a specification may mean anything."""
-    close(awaited(system.connect(node, cluster)))
+    close(attempt(system.connect, node, cluster))
     return True
 
 

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterator
 from typing import Any
 
 from harness.clients.caller import describe_exception, recordable
-from harness.systems.async_methods import awaited
+from harness.own_code.calls import attempt
 from harness.systems.system import Cluster, Node, System
 
 SHORTEST_PAUSE_S = 0.1
@@ -80,7 +80,7 @@ def _ask_all(system: System, cluster: Cluster, nodes: list[Node]) -> tuple[dict[
 
     def ask(node: Node) -> None:
         try:
-            digest = awaited(system.digest(node, cluster))
+            digest = attempt(system.digest, node, cluster, yields=[])
             if digest is not None:
                 digests[node.name] = _as_text(digest)
             del errors[node.name]

@@ -11,8 +11,8 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from harness.clients.caller import describe_exception
+from harness.own_code.calls import attempt
 from harness.redaction.masking import cut
-from harness.systems.async_methods import awaited
 from harness.systems.loading.find import describe_error
 from harness.systems.loading.hooks import undoing_actions
 from harness.systems.system import Cluster, Node, System
@@ -58,7 +58,7 @@ class Actions:
         for call in opposites:
             call.thread.join()
         try:
-            awaited(getattr(self._system, action)(node, self._cluster))
+            attempt(getattr(self._system, action), node, self._cluster)
             self.outcomes[key] = DONE
         except BaseException as error:
             self.outcomes[key] = describe_exception(error)
@@ -84,7 +84,7 @@ class Restarts:
         logged = ""
         while self._counts[node.name] == restart:
             try:
-                awaited(self._system.after_restart(node, self._cluster))
+                attempt(self._system.after_restart, node, self._cluster)
             except BaseException as error:
                 failure = cut(describe_error(self._system, error), 300)
                 if self._counts[node.name] != restart:

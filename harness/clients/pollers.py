@@ -14,8 +14,8 @@ import msgspec
 
 from harness.clients.caller import describe_exception
 from harness.clients.follower_errors import declines
+from harness.own_code.calls import attempt
 from harness.redaction.masking import cut
-from harness.systems.async_methods import awaited
 from harness.systems.loading.find import describe_error, file_of
 from harness.systems.loading.hooks import SETUP, SETUP_IS_WRONG
 from harness.systems.system import Cluster, Node, System
@@ -66,7 +66,7 @@ class ReadinessPoller:
         while self._state != "ready" and not self.stopped:
             self._since_s = time.monotonic()
             try:
-                self._state = "ready" if awaited(system.ready(node, cluster)) else "ready() says no"
+                self._state = "ready" if attempt(system.ready, node, cluster) else "ready() says no"
             except BaseException as error:
                 self.error = describe_exception(error)
                 self._state = "refuses" if declines(error) else self.error
@@ -103,7 +103,7 @@ class LeaderPoller:
             asked_s = time.monotonic()
             before = self.names
             with suppress(Exception):
-                self.names = _names(awaited(system.leader(cluster)))
+                self.names = _names(attempt(system.leader, cluster, yields=[]))
             now_s = time.monotonic()
             if self.names != before:
                 changed_s = now_s
@@ -154,7 +154,7 @@ class SetupCall:
         while not self.done.is_set():
             self._since_s = time.monotonic()
             try:
-                awaited(system.setup(cluster))
+                attempt(system.setup, cluster)
                 self.done.set()
             except (NameError, ImportError) as error:
                 self._failure = f"{SETUP_IS_WRONG}: {describe_error(system, error)}"

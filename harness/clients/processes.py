@@ -32,11 +32,11 @@ from harness.clients.stand_ins import StandIns
 from harness.clients.streams import start_streams
 from harness.clients.survey import start_survey
 from harness.clients.verifier import Verifier
+from harness.own_code.calls import attempt
 from harness.record import aimed_reads, rewrites
 from harness.record.rows import Operation, RowWriter, read_rows
 from harness.record.unstarted import NOTE as UNSTARTED
 from harness.system_kind import kind_for, own_load_named
-from harness.systems.async_methods import awaited
 from harness.systems.loading.hooks import CLIENT_IS_WRONG, client_nodes, has_hook
 from harness.systems.loading.setup_state import StateWatcher
 from harness.systems.system import Cluster, Node, System, defines_leader, functions_of
@@ -323,7 +323,7 @@ def replace_node(line: SeqQueue, plan_text: bytes, cluster: Cluster, node: Node,
     until_s = time.monotonic() + within_s
     while True:
         try:
-            awaited(system.replace(node, cluster))  # type: ignore[func-returns-value]
+            attempt(system.replace, node, cluster)
             line.put(_encode(""))
             return
         except Exception as error:
@@ -338,7 +338,7 @@ def _offered(system: System, cluster: Cluster, ready: list[str]) -> tuple[str, .
     for node in cluster.nodes:
         if node.name in ready:
             with suppress(Exception):
-                client = awaited(system.connect(node, cluster))
+                client = attempt(system.connect, node, cluster)
                 close(client)
                 return functions_of(client)
     return ()

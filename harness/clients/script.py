@@ -12,8 +12,8 @@ from typing import Any
 from harness.clients.black_box import BlackBoxClients
 from harness.clients.caller import close
 from harness.clients.client import Client, Outcome
+from harness.own_code.calls import attempt
 from harness.record.rows import NO_CONNECTION
-from harness.systems.async_methods import awaited
 from harness.workloads.specified.scripted import request_of
 from harness.workloads.specified.workload import SpecifiedWorkload
 from harness.workloads.workload import Request
@@ -133,7 +133,7 @@ class Script:
         if client.connection is None:
             running.connecting_since_ns = time.monotonic_ns()
             with suppress(Exception):
-                client.connection = awaited(clients.system.connect(clients.nodes[client.node_index], clients.cluster))
+                client.connection = attempt(clients.system.connect, clients.nodes[client.node_index], clients.cluster)
             running.connecting_since_ns = 0
 
     def _ask(self, call: Call, client: Client, request: Request) -> Outcome:

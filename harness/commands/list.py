@@ -137,7 +137,7 @@ def _runs(store: Path) -> list[dict[str, Any]]:
 def _plan_of(system: str) -> Plan:
     from harness.runs.system_plan import PlanOptions, base_plan
     from harness.systems.loading.find import DEFAULT_SYSTEM
-    from harness.workers.time_limit import loading
+    from harness.time_limit import loading
     from nemesis.plan import Plan
 
     with loading(system):

@@ -304,7 +304,7 @@ def _report(result: MatrixResult, options: Options) -> int:
 
 def _names(ids: str | None, mutants: Path | None) -> list[str] | None:
     """The full names of the bugs to measure, or None for all built-in bugs."""
-    from harness.workers.time_limit import loading
+    from harness.time_limit import loading
     from paxos_impl.mutants.registry import load_file
 
     wanted = None

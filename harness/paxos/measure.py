@@ -4,7 +4,7 @@ from harness.paxos.gate.figures import figures_from
 from harness.paxos.meters.simulated import observe
 from harness.record.figures import NOTHING
 from harness.regression.measure import HANG_S, Measured
-from harness.workers.time_limit import Hang, time_limit
+from harness.time_limit import Hang, time_limit
 from nemesis.plan import Plan
 
 

@@ -22,7 +22,7 @@ from harness.paxos.oracles.situations import SITUATIONS
 from harness.paxos.system import make_parts
 from harness.record.results import Verdict, Violation, worst
 from harness.record.store import environment, write_environment, write_plan
-from harness.workers.time_limit import Hang, time_limit
+from harness.time_limit import Hang, time_limit
 from nemesis.plan import MILLISECOND, Plan
 lazy from harness.paxos.backends.simulated.simulation import SimulatedRun
 

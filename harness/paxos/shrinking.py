@@ -30,7 +30,7 @@ from harness.failures.reproducing.shrinking.moves import (
 from harness.paxos.backends.simulated.simulation import Simulation
 from harness.paxos.simulated_run import own_checks, violations_of
 from harness.paxos.step_shrinking import reduce_steps
-from harness.workers.time_limit import Hang, time_limit
+from harness.time_limit import Hang, time_limit
 from nemesis.draws import Draw, below, between, choice, sample, stream
 from nemesis.faults import ALL_CLIENTS, Fault
 from nemesis.plan import MILLISECOND, Plan, members

@@ -7,7 +7,7 @@ A bundle is a ZIP file::
     plan.json  shrunk.json    the run's plan, and the shrunk one if there is one
     env.json  results.json    versions, and the verdict
     explanation.json          the evidence for the cause, without source lines, if the run has been explained
-    files/                    the system file and the files that it refers to; paths in the plans are relative to it
+    files/                    the plan's code and the files that it refers to; paths in the plans are relative to it
     images/                   on request, an archive of each container image
 
 Unpacking runs no code, and creates only regular files and directories, in a new directory of the user's cache.
@@ -194,16 +194,27 @@ def _load_images(root: Path) -> dict[str, str]:
 def _relocate(plan: Path, files: Path, digests: dict[str, str]) -> None:
     """Make the plan's paths absolute, so that a file of the same name in the working directory is never used."""
     written = msgspec.json.decode(plan.read_bytes(), type=dict[str, Any])
-    if not written.get("system"):
-        return
-    system = msgspec.convert(written["system"], dict[str, Any])
+    faults = msgspec.convert(written.get("faults", []), list[dict[str, Any]])
+    checkers = msgspec.convert(written.get("checkers", []), list[Any])
+    for code in (*checkers, *(fault.get("code") for fault in faults)):
+        if not isinstance(code, dict) or not code.get("file"):
+            continue
+        if not str(code["file"]).startswith("/"):  # an older bundle has the sender's path
+            code["file"] = str(_inside(files, code["file"]))
+    if written.get("system"):
+        written["system"] = _relocated_system(written["system"], files, digests)
+    plan.write_bytes(msgspec.json.format(msgspec.json.encode(written)))
+
+
+def _relocated_system(written: object, files: Path, digests: dict[str, str]) -> dict[str, Any]:
+    system = msgspec.convert(written, dict[str, Any])
     for key in ("name", "workload"):
         if is_own_file(str(system.get(key)).partition("@")[0]):
             system[key] = str(_inside(files, system[key]))
     if digests:
         system["images"] = digests
     system["directory"] = str(_inside(files, system.get("directory", "")))
-    plan.write_bytes(msgspec.json.format(msgspec.json.encode(written | {"system": system})))
+    return system
 
 
 @cache

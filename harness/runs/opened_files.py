@@ -25,9 +25,10 @@ from harness.own_files import file_of, is_own_file
 from harness.record.store import read_environment
 from harness.systems.launching.node_command import client_command, commands_of, make_cluster
 from harness.systems.loading.find import located
-from harness.systems.loading.from_plan import system_of, system_used
+from harness.systems.loading.from_plan import named_system, system_of
 from harness.systems.loading.hooks import has_hook
 from harness.systems.loading.imported_files import imported_files, string_literals
+from harness.systems.loading.plan_code import code_of
 from harness.systems.system import Cluster, System
 from nemesis.plan import Plan, members
 
@@ -81,11 +82,10 @@ def is_users_file(path: str) -> bool:
 
 
 def python_files(plan: Plan) -> list[str]:
-    """The user's system file and workload file, and the modules that they import from their directories."""
-    used = system_used(plan)
-    names = (used.name, used.workload.partition("@")[0])
-    files = [str(located(file_of(name), used)) for name in names if is_own_file(name)]
-    return [*files, *(module for file in files for module in _imports_of(file))]
+    """The system file, and the files that the plan's code needs. Its other copies do not stand for a file."""
+    used = named_system(plan)
+    system_files = [located(file_of(used.name), used)] if is_own_file(used.name) else []
+    return list(map(str, dict.fromkeys([*system_files, *code_of(plan).files])))
 
 
 def _imports_of(script: str) -> tuple[str, ...]:

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from harness.backends.contract import Backend, BlackBoxBackend
 from harness.errors import UserError
 from harness.record.search_files import SITES, write_json
-from harness.systems.launching.node_command import commands_of, process_names
+from harness.systems.launching.node_command import commands_of, environment_of, process_names
 from harness.systems.launching.trusted import trust_in
 from harness.systems.loading.declared import quorums_of
 from harness.systems.loading.from_plan import system_of, system_used
@@ -227,7 +227,7 @@ def _forming_kinds(system: System, cluster: Cluster) -> tuple[str, ...]:
         return ()
 
     def launch(node: Node) -> object:
-        return commands_of(system, node, cluster), system.environment(node, cluster)
+        return commands_of(system, node, cluster), environment_of(system, node, cluster)
 
     if all(launch(node) == launch(replace(node, incarnation=2)) for node in cluster.nodes):
         return (*kinds_with(Trait.CRASHES), *kinds_with(Trait.ISOLATES))

@@ -11,6 +11,7 @@ import msgspec
 from harness.own_files import file_of, is_own_file
 from harness.systems.loading.find import admit_system
 from harness.systems.loading.from_plan import named_system, system_used
+from harness.systems.loading.plan_code import faults_and_checkers
 from harness.systems.loading.user_code import admit_code
 from harness.trust import admit, admit_file, remember_admitted
 from nemesis.plan import Plan
@@ -70,7 +71,7 @@ def admit_plan(plan: Plan) -> None:
 
 def _admit_inputs(plan: Plan) -> None:
     """Arguments can name any program, as those of the system ``maelstrom`` do."""
-    for code in filter(None, (*plan.checkers, *(fault.code for fault in plan.faults))):
+    for code in faults_and_checkers(plan):
         admit_code(code)
     used = named_system(plan)
     if used.arguments:

@@ -14,7 +14,6 @@ from typing import Any
 
 from harness.redaction.masking import SHELL_VARIABLE, must_be_withheld
 from harness.runs.opened_files import is_users_file, opened_in
-from harness.systems.loading.from_plan import named_system
 from harness.systems.loading.secret_values import secrets_of, variables_used
 from nemesis.plan import Plan
 
@@ -43,7 +42,7 @@ def with_variables(facts: dict[str, Any], plan: Plan) -> dict[str, Any]:
 
 def variables_of_run(plan: Plan, files: Mapping[str, str]) -> dict[str, str]:
     """Name -> value. ``files``: path -> hash of the files that a run of the plan opened."""
-    values = dict(sorted(variables_used(named_system(plan)).values))
+    values = dict(sorted(variables_used(plan).values))
     names = frozenset(name for name in os.environ if not SHELL_VARIABLE.fullmatch(name))
     values |= {name: os.environ[name] for name in names_used_by(files, names)}
     secrets = secrets_of(plan) if values else {}

@@ -4,7 +4,7 @@ The watchdog reads the wall clock, even in virtual time. It has no effect on a r
 
 * A run that makes no progress for ``STALL_S`` is killed. Its verdict is ERROR and names the call that hung; nothing in
   its record counts against the system under test. Waiting for that system, during a slow start or a graceful stop, is
-  not a stall.
+  not a stall. Nor is a call into the user's code, which has a limit of its own.
 * A backend probes its proxy and its disks once a second, so a frozen helper process also shows up as a stall.
 * After Ctrl-C or SIGTERM, the run has ``GRACE_S`` to heal and stop before it is killed.
 * Ctrl-Z is not a stall. In real time,
@@ -23,6 +23,8 @@ from types import FrameType
 from typing import Any, Self
 
 from harness.backends.contract import Backend
+from harness.errors import Interruption
+from harness.own_code.calls import has_time_limit
 
 STALL_S = 10.0
 """A run that makes no progress for this long has stalled."""
@@ -37,7 +39,7 @@ RETRY_S = 0.02
 FRAMES_SHOWN = 4
 
 
-class Aborted(BaseException):
+class Aborted(Interruption):
     """Unwinds a run that the watchdog has ended. Not an ``Exception``, so that no handler on the way swallows it."""
 
 
@@ -135,7 +137,7 @@ class Watchdog:
             self.on_tick()
             stall_s = self.stall_s  # read before the beats: ``load_begins`` beats, then lowers the limit
             progress = (self._beats, self._backend.heartbeats)
-            idle = progress == seen and not self._paused
+            idle = progress == seen and not self._paused and not has_time_limit(self._run_thread)
             idle_ticks = idle_ticks + 1 if idle else 0
             seen = progress
             if idle_ticks * TICK_S >= stall_s:

@@ -31,7 +31,7 @@ VERDICT_WORDS = {
     "PASS": "Passed",
     "FAIL": "Violation found",
     "INCONCLUSIVE": "Inconclusive",
-    "ERROR": "The harness failed",
+    "ERROR": "The harness or a checker failed",
     "NONE": "Not checked",
 }
 CAUSE_COLOURS = {

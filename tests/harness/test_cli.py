@@ -1050,7 +1050,7 @@ def test_matrix_reports_a_nondeterministic_bug(call: Call, tmp_path: Path) -> No
 def test_users_file_that_hangs_on_import_is_a_user_error(
     call: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("harness.workers.time_limit.LOAD_S", 0.2)
+    monkeypatch.setattr("harness.time_limit.LOAD_S", 0.2)
     (tmp_path / "bugs.py").write_text("while True: pass\n")
     ended = call("simulate", "--mutant", "bugs.py:MINE")
     assert ended.code == 2 and "could not be loaded within 0.2 s" in ended.err

@@ -36,7 +36,8 @@ LAYERS = (
     {"harness.systems"},
     {"harness.workloads", "harness.maelstrom"},
     {"harness.redaction", "harness.own_files"},
-    {"harness.ownership", "harness.trust"},
+    {"harness.own_code"},
+    {"harness.ownership", "harness.trust", "harness.time_limit"},
     {"harness.abridging", "harness.errors", "harness.consistency_levels", "harness.files", "harness.temporary"},
     {"harness.stored"},
     {"nemesis"},
@@ -46,8 +47,8 @@ LAYERS = (
 """From the top down. Packages in one layer do not import each other."""
 LAYER_OF = {package: layer for layer, packages in enumerate(LAYERS) for package in packages}
 PAXOS = ("harness.paxos", "paxos_impl")
-SHARED_BY_PAXOS = ("paxos_impl.ipc", "paxos_impl.defaults", "paxos_impl.source_modules")
-"""Every backend uses these queues and timeouts, and a user's file is loaded as the library loads it."""
+SHARED_BY_PAXOS = ("paxos_impl.ipc", "paxos_impl.defaults")
+"""Every backend uses these queues and timeouts."""
 CONSENSUS_EXAMPLE = "harness.examples.own_paxos"
 VIRTUAL = "harness.backends.virtual"
 OWN_MODULES = "the parts that are not listed"

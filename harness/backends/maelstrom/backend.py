@@ -34,6 +34,7 @@ from harness.ipc.children import wait_or_kill
 from harness.maelstrom.messages import BAD_LINES, HOST, line_of
 from harness.maelstrom.setting import read_setting
 from harness.systems.bundled.maelstrom import CLIENTS
+from harness.systems.loading.find import call_hook
 from harness.systems.loading.from_plan import system_of
 from harness.systems.system import Cluster, Node, System, functions_of
 from harness.temporary import TemporaryDirectory
@@ -174,7 +175,7 @@ class MaelstromBackend(RealTimeBackend[Member]):
 
     def _diagnose_silence(self, silent: Member, start_took_s: float) -> None:
         """Raises BackendError if a second copy of the program shows why it does not answer."""
-        command = self.system.command(self.cluster.nodes[silent.id], self.cluster)
+        command = call_hook(self.system, "command", self.cluster.nodes[silent.id], self.cluster)
         names = [node.name for node in self._nodes]
         init = line_of(0, HOST, silent.name, init_body(silent.name, names))
         why = why_silent(command, init, start_took_s)

@@ -1,9 +1,9 @@
 """Run the checkers that a system file or a plan lists in ``checkers``. Each becomes a check of its own in the verdict."""
 
 import inspect
+import sys
 import traceback
 from collections.abc import Iterable, Iterator
-from pathlib import Path
 from typing import Any
 
 from msgspec.structs import replace
@@ -13,6 +13,9 @@ from harness.checkers.case import Case, conclude
 from harness.checkers.checker import Checker, Inconclusive
 from harness.checkers.recording import Recording, searched_patterns
 from harness.errors import UserError
+from harness.own_code import calls
+from harness.own_code.calls import UserCodeError, call
+from harness.own_code.places import definition_of
 from harness.record.results import CheckResult, Verdict, Violation
 from harness.record.unmasked_checks import masked_result
 from harness.redaction.masking import Mask
@@ -73,26 +76,18 @@ def _run(checker: Any, name: str, case: Case) -> list[CheckResult]:
     """The checker's result. If it raises after a violation, the violation counts and a second result has the error."""
     text = checker.__doc__ if checker.__doc__ != Checker.__doc__ else ""
     about = inspect.cleandoc(text or "Your own checker.").partition("\n")[0]
-    violations: list[Violation] = []
-    errors: list[CheckResult] = []
     run = Recording(case)
-    try:
-        instance: Any = checker() if inspect.isclass(checker) else checker
-        check = getattr(instance, "check", instance)
-        for produced in _as_list(check(run)):
-            violations.append(_as_violation(produced, name))  # noqa: PERF401 (keeps those before an exception)
-    except AssertionError as error:
-        frame = _checker_frame(error)
-        message = str(error) or f"`{frame.line}` failed"
-        violations.append(_as_violation(f"{message} ({Path(frame.filename).name}, line {frame.lineno})", name))
-    except Inconclusive as error:
+    violations, error = _violations_of(checker, name, run)
+    errors: list[CheckResult] = []
+    if error and _is_failed_assertion(error.raised):
+        violations.append(_as_violation(_assertion_message(error), name))
+    elif error and _is_inconclusive(error.raised):
         if not violations:
-            return [CheckResult(name, Verdict.INCONCLUSIVE, str(error) or "it found nothing to check", about=about)]
-    except (Exception, SystemExit) as error:
-        frame = _checker_frame(error)
-        where = "" if frame.filename == __file__ else f" at {frame.filename}, line {frame.lineno}"
-        summary = f"your checker raised {type(error).__name__}{where}: {error}"
-        crash = CheckResult(name, Verdict.ERROR, summary, stats={"traceback": traceback.format_exc()}, about=about)
+            return [CheckResult(name, Verdict.INCONCLUSIVE, error.detail or "it found nothing to check", about=about)]
+    elif error:
+        advice = "; if it needs longer, set its attribute `time_limit_s`" if error.raised is None else ""
+        stats = {"traceback": "".join(traceback.format_exception(error.raised or error))}
+        crash = CheckResult(name, Verdict.ERROR, f"your checker {error}{advice}", stats=stats, about=about)
         if not violations:
             return [crash]
         errors.append(replace(crash, name=f"{name}-error"))
@@ -100,6 +95,43 @@ def _run(checker: Any, name: str, case: Case) -> list[CheckResult]:
         doubt = f"; it reported `{violations[0].sentence}`" if violations else ""
         return [CheckResult(name, Verdict.INCONCLUSIVE, why + doubt, about=about), *errors]
     return [conclude(name, about, case, (), violations, "no violation", coverage=run.coverage), *errors]
+
+
+def _violations_of(checker: Any, name: str, run: Recording) -> tuple[list[Violation], UserCodeError | None]:
+    """Call the checker. Returns the violations that it has produced, and the error that has ended it."""
+    produced: list[Any] = []
+    error = None
+    try:
+        instance = call(checker, limit_s=calls.CHECK_LIMIT_S) if inspect.isclass(checker) else checker
+        limit_s = getattr(instance, "time_limit_s", None) or calls.CHECK_LIMIT_S
+        returned = call(getattr(instance, "check", instance), run, limit_s=limit_s, yields=produced)
+        produced = call(_as_list, returned, limit_s=limit_s)
+    except UserCodeError as raised:
+        error = raised
+    violations = [_as_violation(item, name) for item in produced if isinstance(item, str | Violation)]
+    others = [item for item in produced if not isinstance(item, str | Violation)]
+    if others:
+        advice = "yield run.violation(...) or a message for each violation, and nothing if there is none"
+        place = definition_of(getattr(checker, "check", checker))
+        error = UserCodeError(f"produced {others[0]!r:.80}", place, advice, TypeError(advice))
+    return violations, error
+
+
+def _is_failed_assertion(raised: BaseException | None) -> bool:
+    pytest = sys.modules.get("pytest")
+    return isinstance(raised, AssertionError) or (pytest is not None and type(raised) is pytest.fail.Exception)
+
+
+def _is_inconclusive(raised: BaseException | None) -> bool:
+    pytest = sys.modules.get("pytest")
+    return isinstance(raised, Inconclusive) or (pytest is not None and type(raised) is pytest.skip.Exception)
+
+
+def _assertion_message(error: UserCodeError) -> str:
+    place = error.place
+    unexplained = f"`{place.source}` failed" if place and place.source else "an assertion failed"
+    message = error.detail or unexplained
+    return f"{message} ({place.short()})" if place else message
 
 
 def _missed_lines(case: Case, run: Recording) -> str:
@@ -116,29 +148,17 @@ def _missed_lines(case: Case, run: Recording) -> str:
     return ""
 
 
-def _as_list(returned: Any) -> Iterable[Any]:
+def _as_list(returned: Any) -> list[Any]:
     if returned is None:
-        return ()
+        return []
     if isinstance(returned, Iterable) and not isinstance(returned, str | dict):
-        return returned
+        return list(returned)
     return [returned]
 
 
-def _as_violation(produced: object, name: str) -> Violation:
+def _as_violation(produced: str | Violation, name: str) -> Violation:
     if isinstance(produced, str):
         produced = Violation("", produced)
-    if not isinstance(produced, Violation):
-        raise TypeError(
-            f"the checker produced {produced!r:.80}; yield run.violation(...) or a message for each violation, and "
-            "nothing if there is none"
-        )
     if "/" in produced.rule:
         return produced
     return replace(produced, rule=f"{name}/{produced.rule or 'violated'}")
-
-
-def _checker_frame(error: BaseException) -> traceback.FrameSummary:
-    """The innermost frame in the file of the checker, which is the first file that this module called into."""
-    frames = traceback.extract_tb(error.__traceback__)
-    file = next((frame.filename for frame in frames if frame.filename != __file__), __file__)
-    return [frame for frame in frames if frame.filename == file][-1]

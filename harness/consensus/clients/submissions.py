@@ -29,10 +29,10 @@ from harness.clients.rate_limit import RateLimit
 from harness.consensus.clients.digests import Digests
 from harness.consensus.clients.standard_input import Typist
 from harness.consensus.system import defines, load_hook, probe_interval_s
+from harness.own_code.calls import attempt
 from harness.record.rows import SUBMISSIONS, Operation, OperationType, RowWriter
-from harness.systems.async_methods import awaited
 from harness.systems.launching.node_command import command_words
-from harness.systems.loading.find import as_system_mistake
+from harness.systems.loading.find import call_hook
 from harness.systems.loading.hooks import client_nodes
 from harness.systems.system import Cluster, Node, Refused, System
 from nemesis.draws import stream
@@ -72,8 +72,8 @@ class Submitter:
 
     def _start_program(self, node: Node) -> subprocess.Popen[bytes]:
         context = current_context()
-        with as_system_mistake(self._system):
-            command = command_words(self._system, "submit_command()", self._system.submit_command(node, self._cluster))
+        words = call_hook(self._system, "submit_command", node, self._cluster)
+        command = command_words(self._system, "submit_command()", words)
         program = subprocess.Popen(command, stdin=subprocess.PIPE, cwd=context.folder, env=context.environment)
         assert program.stdin is not None
         os.set_blocking(program.stdin.fileno(), False)
@@ -113,7 +113,7 @@ class Submitter:
         node = self._cluster.nodes[row.node]
         try:
             self._send(row.value, node)
-        except (Exception, SystemExit) as error:
+        except Exception as error:
             outcome: OperationType = "fail" if isinstance(error, Refused) else "info"
             self._writer.write([msgspec.structs.replace(row, type=outcome, error=describe_exception(error))])
             if node == self._last_taker:
@@ -124,11 +124,11 @@ class Submitter:
 
     def _send(self, value: str, node: Node) -> None:
         if self._hook == "submit":
-            awaited(self._system.submit(value, node, self._cluster))
+            attempt(self._system.submit, value, node, self._cluster)
         elif self._hook == "submit_command":
             self._send_to_program(value, node)
         else:
-            self._typists[node].type(awaited(self._system.submit_line(value, node, self._cluster)))
+            self._typists[node].type(attempt(self._system.submit_line, value, node, self._cluster))
 
     def _send_to_program(self, value: str, node: Node) -> None:
         """A program that has ended is started again, since it may have lost its node."""
@@ -212,11 +212,11 @@ class _Load:
         self.state = READY
 
     def _set_up(self) -> None:
-        awaited(self._system.setup(self._cluster))
+        attempt(self._system.setup, self._cluster)
 
     def _check_ready(self) -> None:
         for node in self._nodes if defines(self._system, "ready") else ():
-            if not awaited(self._system.ready(node, self._cluster)):
+            if not attempt(self._system.ready, node, self._cluster):
                 raise TimeoutError(f"ready() is false for {node.name}")
 
     def submit_due(self) -> None:

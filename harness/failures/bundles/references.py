@@ -1,12 +1,11 @@
 """Finds the files for a bundle: those of the project that the run opened.
 
 That list lacks what the hooks read, and what nodes opened briefly in real time.
-So the system's modules, its workload, its mounts, and the files that its code names are added.
+So the plan's code, the files that it names, and the system's mounts are added.
 """
 
 import os
 import re
-import sys
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
@@ -15,9 +14,10 @@ from harness.own_files import file_of, is_own_file
 from harness.runs.opened_files import command_words
 from harness.systems.containers.images.cache import local_image
 from harness.systems.loading.find import folder_of, load, located
-from harness.systems.loading.from_plan import system_of
+from harness.systems.loading.from_plan import named_system, system_of
 from harness.systems.loading.hooks import images_of, services_of
-from harness.systems.loading.imported_files import imported_files, string_literals
+from harness.systems.loading.imported_files import imported_files
+from harness.systems.loading.plan_code import code_of, is_installed
 from harness.systems.system import System
 from nemesis.plan import Plan, SystemUsed
 
@@ -33,22 +33,25 @@ def own_file(name: str, used: SystemUsed) -> Path | None:
     return absolute(located(file_of(name), used)) if is_own_file(name) else None
 
 
+def code_files(plan: Plan, more_strings: Iterable[str] = ()) -> set[Path]:
+    """The files of the plan's code, and those that its strings name. Installed software is left out."""
+    code = code_of(plan)
+    files = set(code.files)
+    strings = [*more_strings, *code.strings]
+    for folder in {Path(named_system(plan).directory).absolute(), *code.folders}:
+        files.update(_named_files(strings, folder))
+    return set(map(absolute, files))
+
+
 def referenced_files(plan: Plan, used: SystemUsed, opened: Iterable[str]) -> set[Path]:
     """Files and mounted directories. ``opened``: those that the run executed or read. Installed software is left out."""
     system = system_of(plan)
-    working_directory = Path(used.directory).absolute()
-    folder = folder_of(system) if used.text else working_directory
-    sources = imported_files(used.text or "", folder)
-    workload = own_file(used.workload, used)
-    if workload is not None:
-        sources[workload] = workload.read_text("utf-8-sig")
-    strings = [*used.arguments, *command_words(plan, system)]
-    for text in [used.text or "", *sources.values()]:
-        strings += string_literals(text)
-    files = {*sources, *_named_files(strings, folder), *_named_files(strings, working_directory)}
+    folder = folder_of(system) if used.text else Path(used.directory).absolute()
+    files = code_files(plan, [*used.arguments, *command_words(plan, system)])
     projects = project_directories(used)
     files.update(file for file in map(Path, opened) if _belongs_to(projects, absolute(file)) and file.is_file())
-    for script in [file for file in files - sources.keys() if file.suffix == ".py"]:
+    modules = set(map(absolute, code_of(plan).files))
+    for script in [file for file in files - modules if file.suffix == ".py"]:
         files.update(imported_files(script.read_text("utf-8-sig", errors="replace"), script.parent))
     files.update(folder / source for source in _mount_sources(system) if not source.startswith(("/", "~")))
     return set(map(absolute, files)) - set(local_images(used))
@@ -65,7 +68,7 @@ def project_directories(used: SystemUsed) -> list[Path]:
     folders = [Path(used.directory)] if used.directory else []
     if used.text or used.pickled:
         folders.append(folder_of(load(used)))
-    return [absolute(folder) for folder in folders if not _is_installed(absolute(folder) / "file")]
+    return [absolute(folder) for folder in folders if not is_installed(absolute(folder) / "file")]
 
 
 def _belongs_to(projects: list[Path], file: Path) -> bool:
@@ -77,7 +80,7 @@ def _belongs_to(projects: list[Path], file: Path) -> bool:
             is_near = common == project and project != Path("/") and not is_in_tool_directory
         else:
             is_near = common == project or not is_in_tool_directory
-        if is_near and not _is_installed(file):
+        if is_near and not is_installed(file):
             return True
     return False
 
@@ -98,12 +101,5 @@ def _named_files(strings: Iterable[str], folder: Path) -> Iterator[Path]:
     for name in names:
         file = absolute(folder / name)
         is_in_project = file.is_relative_to(folder) and folder != Path("/")
-        if (is_in_project or name.startswith("../")) and os.path.isfile(file) and not _is_installed(file):  # noqa: PTH113
+        if (is_in_project or name.startswith("../")) and os.path.isfile(file) and not is_installed(file):  # noqa: PTH113
             yield file
-
-
-def _is_installed(file: Path) -> bool:
-    prefixes = [Path(prefix) for prefix in (sys.prefix, sys.base_prefix) if not is_shared_directory(Path(prefix))]
-    if any(map(file.is_relative_to, prefixes)) or "site-packages" in file.parts:
-        return True
-    return any((parent / "pyvenv.cfg").exists() for parent in file.parents)

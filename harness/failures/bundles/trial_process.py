@@ -49,18 +49,29 @@ def _try(request: Request) -> Outcome:
 
 
 def _run(request: Request, supplied: dict[str, bytes], scratch: Path) -> Outcome:
-    """Start the nodes, serve a short load without faults, and restart them if the plan ends with a power cut."""
+    """Load the user's faults and checks, start the nodes, and serve a short load without faults.
+
+    The nodes are restarted if the plan ends with a power cut.
+    """
     # These may start threads, with which a process cannot enter a user namespace.
     from harness.runs.bundle_file import FILES, unpack_into
     from harness.runs.plan_file import read_plan
     from harness.runs.run import record_run
+    from harness.system_kind import kind_for
+    from harness.systems.loading.plan_code import faults_and_checkers
+    from harness.systems.loading.user_code import loaded
 
     plan_file = unpack_into(Path(request.bundle), scratch / "unpacked")
     for name, data in supplied.items():
         file = scratch / "unpacked" / FILES / name
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_bytes(data)
-    plan = msgspec.structs.replace(read_plan(plan_file), faults=(), calls=(), storm=None, duration_ns=LOAD_NS)
+    plan = read_plan(plan_file)
+    for code in faults_and_checkers(plan):
+        loaded(code)
+    if not kind_for(plan).has_system_file:  # its nodes need no file of the user
+        return Outcome(has_served=True)
+    plan = msgspec.structs.replace(plan, faults=(), calls=(), storm=None, duration_ns=LOAD_NS)
     directory = scratch / "run"
     recorded = record_run(plan, scratch, backend=request.backend, directory=directory)
     has_served, errors = client_outcomes(directory)

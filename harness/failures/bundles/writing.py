@@ -20,6 +20,7 @@ from harness.failures.bundles.image_archive import image_archive
 from harness.failures.bundles.references import (
     absolute,
     absolute_mounts,
+    code_files,
     local_images,
     own_file,
     project_directories,
@@ -42,8 +43,10 @@ from harness.system_kind import kind_for
 from harness.systems.containers.compose.variables import BUNDLED_VALUES, Usage
 from harness.systems.loading.find import folder_of, load
 from harness.systems.loading.from_plan import named_system
+from harness.systems.loading.plan_code import code_of, faults_and_checkers, folders_of_pickle
 from harness.systems.loading.secret_values import setting_secrets, variables_used
 from nemesis.plan import Plan, SystemUsed
+from nemesis.user_code import UserCode
 
 
 class Bundle(msgspec.Struct, frozen=True):
@@ -97,25 +100,31 @@ class BundleWriter:
         system = named_system(plan) if self._has_system_file else SystemUsed("")
         self._smallest_plan = plan
         self._system = system
+        whole = list(self._plans.values())[-1]  # shrinking may have removed a fault of the user, with its code
+        self._own_code = faults_and_checkers(whole)
         self._environment = read_environment(run)
         self._opened = opened_in(self._environment)
-        paths = set(map(absolute, added))
+        paths = set(map(absolute, added)) | code_files(whole)
         if self._has_system_file:
             self._environment["installed"] = installed_version(load(system))
             paths |= referenced_files(plan, system, self._opened)
         # Only now, because the hooks that have just been called may read variables too.
-        self._variable_usage = variables_used(system)
+        self._variable_usage = variables_used(whole)
         self._unread_variables = _restore_values(self._variable_usage, self._environment.get(VARIABLES, {}))
         system_file = own_file(system.name, system)
         paths -= {system_file}
-        self._contents = Contents(sorted(paths), self._variable_usage, setting_secrets(plan))
+        self._contents = Contents(sorted(paths), self._variable_usage, setting_secrets(whole))
         self.mask = Mask(self._contents.secrets)
-        self.mask.add(secrets_of_run(plan, run, self._contents.paths()))
+        self.mask.add(secrets_of_run(whole, run, self._contents.paths()))
         for name, stored in self._plans.items():
             self._refuse_secrets(name, stored)
         if system_file is not None:
             self._contents.texts[system_file] = system.text or ""
         folders = [path.parent for path in self._contents.paths()]
+        folders += [Path(code.file).parent for code in self._own_code if code.file]
+        self._code_folders = code_of(whole).folders
+        if system.pickled or any(code.pickled for code in self._own_code):
+            folders += self._code_folders
         if system.directory or not folders:
             folders.append(Path(system.directory).absolute())
         self._root = Path(os.path.commonpath(folders))
@@ -147,20 +156,23 @@ class BundleWriter:
         return bool(self._withheld_variables() or self._secret_files())
 
     def trial(self, with_images: bool) -> Trial | None:
-        """None if the system has no files to try."""
+        """None if the plan has no code of the user."""
         plan, system = self._smallest_plan, self._system
-        if not self._has_system_file:
+        if not self._has_system_file and not self._own_code:
             return None
         originals = [*project_directories(system), self._root, *(path.parent for path in self._contents.paths())]
         hidden = {directory for directory in originals if not is_shared_directory(directory)}
         hidden.update(path for path in self._contents.paths() if path.parent not in hidden and path.is_file())
-        kept = [Path(source).expanduser() for source in absolute_mounts(system)]
-        if not with_images:
+        kept = [Path(source).expanduser() for source in self._absolute_mounts()]
+        if self._has_system_file and not with_images:
             kept += local_images(system)
         variables = dict(self._variable_usage.values) | self._withheld_variables()
         outermost = [path for path in hidden if hidden.isdisjoint(path.parents)]
         sender = Sender(self._root, outermost, kept, variables, self._secret_files())
         return Trial(self._run, recorded_backend(plan, self._environment).name, bool(system.images), sender)
+
+    def _absolute_mounts(self) -> list[str]:
+        return absolute_mounts(self._system) if self._has_system_file else []
 
     def _secret_files(self) -> dict[str, str]:
         left_out = self._contents.left_out.items()
@@ -199,7 +211,9 @@ class BundleWriter:
     def _refuse_secrets(self, name: str, plan: Plan) -> None:
         """Raise UserError if the code or the arguments in a plan contain a secret."""
         system = named_system(plan)
-        code = f"{system.text} {system.arguments} {system.settings}".encode() + base64.b64decode(system.pickled)
+        pickles = [system.pickled, *(stored.pickled for stored in faults_and_checkers(plan))]
+        copies = " ".join(code_of(plan).copies.values())
+        code = f"{copies} {system.arguments} {system.settings}".encode() + b"".join(map(base64.b64decode, pickles))
         known = Mask(self._contents.secrets | self._contents.secrets_left_out)
         # Masking turns a secret into a placeholder. With the existing ones removed, any new one reveals a secret.
         text = PLACEHOLDER.sub("", code.decode(errors="replace"))
@@ -207,7 +221,7 @@ class BundleWriter:
         if secret or private_keys_in(code):
             what = f"the value of {secret[1]}" if secret else "a private key"
             raise UserError(
-                f"{self._run / name} contains {what}, so no bundle was written; make the system file "
+                f"{self._run / name} contains {what}, so no bundle was written; make your code "
                 "read it from the environment, and record the run again with `torture run --plan PLAN --system FILE`"
             )
 
@@ -243,7 +257,7 @@ class BundleWriter:
             templates=sorted(map(self._relative, contents.templates)),
             settings={name: value for name, value in withheld.items() if self._is_ordinary(name, value)},
             changed=sorted(self.mask.file_name(self._relative(Path(path))) for path in changed),
-            mounts=absolute_mounts(self._system) if self._has_system_file else [],
+            mounts=self._absolute_mounts(),
         )
 
     def _is_ordinary(self, name: str, value: str) -> bool:
@@ -251,6 +265,8 @@ class BundleWriter:
 
     def _portable(self, plan: Plan) -> Plan:
         """The plan with paths that are relative to the bundle's files."""
+        faults = [replace(fault, code=fault.code and self._portable_code(fault.code)) for fault in plan.faults]
+        plan = replace(plan, faults=tuple(faults), checkers=tuple(map(self._portable_code, plan.checkers)))
         if not self._has_system_file:
             return plan
         used = named_system(plan)
@@ -258,6 +274,16 @@ class BundleWriter:
         workload = self._portable_name(used.workload)
         system = replace(used, name=name, workload=workload, directory=self._working_directory())
         return replace(plan, system=system)
+
+    def _portable_code(self, code: UserCode) -> UserCode:
+        """A pickle has no file, so it gets a made-up one in the folder from which it imports."""
+        if code.file:
+            return replace(code, file=self._relative(absolute(Path(code.file))))
+        folder = self._import_folder(code.pickled)
+        return replace(code, file=self._relative(folder / f"{code.name}.py")) if folder else code
+
+    def _import_folder(self, pickled: str) -> Path | None:
+        return next((folder for folder in folders_of_pickle(pickled) if folder in self._code_folders), None)
 
     def _portable_name(self, name: str) -> str:
         file = own_file(name, self._system)
@@ -267,7 +293,8 @@ class BundleWriter:
         return self._relative(file) + class_and_options
 
     def _working_directory(self) -> str:
-        return self._relative(Path(self._system.directory)) if self._system.directory else "."
+        directory = self._system.directory or self._import_folder(self._system.pickled)
+        return self._relative(Path(directory)) if directory else "."
 
     def _relative(self, path: Path) -> str:
         return str(path.relative_to(self._root)) if path.is_relative_to(self._root) else path.name

@@ -27,8 +27,8 @@ from harness.paxos.explaining.source import excerpts, with_file_names
 from harness.record.explanation import Event, Explanation
 from harness.record.results import Violation, leading_violation, read_results
 from harness.record.store import read_environment
+from harness.time_limit import Hang, time_limit
 from harness.workers.deadline import seconds_left
-from harness.workers.time_limit import Hang, time_limit
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import Symptom
 from reports.loading import load

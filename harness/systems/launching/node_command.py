@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from harness.systems.containers.images.root import Root
 from harness.systems.launching.container import Container
 from harness.systems.launching.placement import service_of, with_services
-from harness.systems.loading.find import SystemMistake, as_system_mistake
+from harness.systems.loading.find import SystemMistake, call_hook
 from harness.systems.loading.hooks import has_hook, images_of, node_roles
 from harness.systems.loading.secret_values import note_given
 from harness.systems.programs import search_path
@@ -87,11 +87,10 @@ def incarnation(
     """
     if container is not None and service_of(system, node).once:
         return _job(container, inherited)
-    with as_system_mistake(system):
-        commands = commands_of(system, node, cluster)
-        own = {name: str(value) for name, value in system.environment(node, cluster).items()}
-        files = dict(system.files(node, cluster)) if empty_disk else {}
-        before = system.prepare(node, cluster) if empty_disk and has_hook(system, "prepare") else []
+    commands = commands_of(system, node, cluster)
+    own = environment_of(system, node, cluster)
+    files = _dictionary_from(system, "files", node, cluster) if empty_disk else {}
+    before = call_hook(system, "prepare", node, cluster) if empty_disk and has_hook(system, "prepare") else []
     for name in files:
         if Path(name).is_absolute() or Path(os.path.normpath(name)).is_relative_to(".."):
             raise SystemMistake(f"{_name(system)}: files() names {name!r}; give a relative path inside node.folder")
@@ -108,6 +107,20 @@ def incarnation(
     if container is None:
         return Incarnation(processes, files, user, group, isolated=system.isolated is True, preparation=preparation)
     return Incarnation(processes, files, user, group, isolated=True, root=container.root, preparation=preparation)
+
+
+def environment_of(system: System, node: Node, cluster: Cluster) -> dict[str, str]:
+    """The variables that the system adds for this node. Raises SystemMistake."""
+    variables = _dictionary_from(system, "environment", node, cluster)
+    return {name: str(value) for name, value in variables.items()}
+
+
+def _dictionary_from(system: System, hook: str, node: Node, cluster: Cluster) -> dict[str, Any]:
+    returned = call_hook(system, hook, node, cluster)
+    try:
+        return dict(returned)
+    except TypeError, ValueError:
+        raise SystemMistake(f"{_name(system)}: {hook}() must return a dict, not {returned!r:.200}") from None
 
 
 def _base_environment(system: System, inherited: Mapping[str, str], container: Container | None) -> dict[str, str]:
@@ -155,15 +168,13 @@ def _job(container: Container, inherited: Mapping[str, str]) -> Incarnation:
 
 def process_names(system: System, cluster: Cluster) -> dict[str, tuple[str, ...]]:
     """Node -> the names of its processes; empty for a system with a single ``command``. Raises SystemMistake."""
-    with as_system_mistake(system):
-        nodes = cluster.nodes if has_hook(system, "processes") else ()
-        return {node.name: tuple(commands_of(system, node, cluster)) for node in nodes}
+    nodes = cluster.nodes if has_hook(system, "processes") else ()
+    return {node.name: tuple(commands_of(system, node, cluster)) for node in nodes}
 
 
 def client_command(system: System, node: Node, cluster: Cluster) -> tuple[str, ...]:
     """The command line of the system's client program for this node. Raises SystemMistake."""
-    with as_system_mistake(system):
-        return command_words(system, "client_command()", system.client_command(node, cluster))
+    return command_words(system, "client_command()", call_hook(system, "client_command", node, cluster))
 
 
 def source_name(node: str, process: str) -> str:
@@ -174,11 +185,11 @@ def source_name(node: str, process: str) -> str:
 def commands_of(system: System, node: Node, cluster: Cluster) -> dict[str, tuple[str, ...]]:
     """Map each process name to its command. An empty command means the image's default command."""
     if not has_hook(system, "processes"):
-        words = [] if type(system).command is System.command else system.command(node, cluster)
+        words = [] if type(system).command is System.command else call_hook(system, "command", node, cluster)
         if words == [] and node.role in images_of(system):
             return {"": ()}
         return {"": command_words(system, "command()", words)}
-    named = system.processes(node, cluster)
+    named = call_hook(system, "processes", node, cluster)
     if not isinstance(named, Mapping) or not named or not all(_is_process_name(name) for name in named):
         raise SystemMistake(
             f"{_name(system)}: processes() must return names (letters, digits, - and _) with their commands, such as "

@@ -10,13 +10,11 @@ runs if the file is moved or changed.
 
 import hashlib
 import importlib.util
-import linecache
 import os
 import shlex
 import sys
 import traceback
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from itertools import chain
 from pathlib import Path
 from types import ModuleType
@@ -26,6 +24,10 @@ import msgspec
 
 from harness.errors import UserError
 from harness.hidden_packages import SIBLINGS
+from harness.own_code import calls
+from harness.own_code.calls import NEVER_RUNS, UserCodeError, as_raised, call, is_generator_function, message_of
+from harness.own_code.modules import importing_first_from, keep_importable, run_as_module
+from harness.own_code.places import definition_of, line_of, place_of
 from harness.redaction.arguments import concealed_arguments
 from harness.redaction.masking import reveal
 from harness.systems.loading.declared import invalid_declarations, invalid_settings
@@ -38,7 +40,6 @@ from harness.trust import admit
 from harness.workloads.specified.loading import is_state_machine
 from nemesis.plan import SystemUsed
 from nemesis.suggest import did_you_mean
-from paxos_impl.source_modules import importing_from, line_of, run_as_module
 
 FOLDER = Path(__file__).parents[1] / "bundled"
 BUNDLED = (
@@ -56,6 +57,17 @@ pyraft pins old versions of redis and setuptools that its server does not use.
 """
 _NAMED_AS = "__named_as__"
 """A variable in the module of a system file: its path as the user wrote it. ``__file__`` is absolute."""
+_NEVER_GENERATORS = (
+    "setup",
+    "ready",
+    "after_restart",
+    "replace",
+    "connect",
+    "connect_cluster",
+    "submit",
+    "submit_line",
+)
+"""These hooks cannot be generators. The others may yield the items of their result."""
 SIMILARITY = 0.85
 """How similar a name must be to a known one to count as misspelt."""
 
@@ -123,11 +135,12 @@ def load(used: SystemUsed) -> System:
     else:
         file = Path(path + ".py" if class_name else used.name)
         text = used.text
+        keep_importable(located(file, used).resolve().parent)
     class_ = _class_of(_module(file, text, located(file, used)), file, class_name)
     arguments = tuple(map(reveal, used.arguments))
     try:
-        system = class_(arguments)
-    except Exception as error:
+        system = call(class_, arguments, limit_s=None)
+    except UserCodeError as error:
         raise SystemMistake(f"{_where(error, file)}: {class_.__name__}() fails: {_summary(error)}") from error
     return _with_settings(system, used)
 
@@ -135,7 +148,7 @@ def load(used: SystemUsed) -> System:
 def admit_system(used: SystemUsed) -> None:
     """Raises UntrustedCode. The place of a system file counts too, because it imports the modules beside it."""
     if used.pickled:
-        admit(f"the pickled system {used.name!r}", "pickle", used.pickled)
+        admit(f"the pickled system {used.name!r}", "pickle", used.pickled, *filter(None, [used.directory]))
     elif used.text is not None:
         path, _, class_name = used.name.partition(".py:")
         file = Path(path + ".py" if class_name else used.name)
@@ -163,17 +176,23 @@ def _with_settings(system: System, used: SystemUsed) -> System:
     system.chosen = dict(used.settings)
     if mistake := next(chain(unusable_values(system), invalid_declarations(system), invalid_members(system)), ""):
         raise SystemMistake(f"{used.name}: {type(system).__name__}.{mistake}")
+    for name in (*_NEVER_GENERATORS, *system.actions):
+        hook = getattr(system, name, None)
+        if is_generator_function(hook):
+            raise SystemMistake(f"{definition_of(hook) or used.name}: {type(system).__name__}.{name}() {NEVER_RUNS}")
     return system
 
 
-@contextmanager
-def as_system_mistake(system: System) -> Iterator[None]:
-    """Turn an exception from a system's hooks into a SystemMistake that names the line of its file."""
+def call_hook(system: System, name: str, *arguments: object) -> Any:
+    """Call a hook that describes the system, such as ``command``. Raises UserError, with the line of its file."""
     try:
-        yield
-    except UserError:
-        raise
-    except Exception as error:
+        return call(getattr(system, name), *arguments, limit_s=calls.HOOK_LIMIT_S, yields=[])
+    except UserCodeError as error:
+        if isinstance(error.raised, UserError):
+            raise error.raised from error.raised.__cause__
+        if error.raised is None:
+            advice = "do slow work, such as a build, before the test or at the top level of the file"
+            raise SystemMistake(f"{error.place or file_of(system)}: {name}() {error.event}; {advice}") from error
         raise SystemMistake(describe_error(system, error)) from error
 
 
@@ -211,7 +230,9 @@ def _must_be_setting(system: str, settings: dict[str, tuple[str, ...]], name: st
 def must_have_packages(system: System) -> None:
     """Raises SystemMistake if the system's clients need a package that is not installed."""
     for package in system.packages:
-        if importlib.util.find_spec(package) is None:
+        spec = importlib.util.find_spec(package)
+        is_system_file = spec is not None and spec.origin == os.path.realpath(file_of(system))
+        if spec is None or is_system_file:
             raise SystemMistake(
                 f"{system.name}: its clients need the package {package}; install it where torture runs: "
                 f"{sys.executable} -m pip install {INSTALLED_AS.get(package, package)}"
@@ -245,16 +266,14 @@ def _module(file: Path, text: str, path_here: Path) -> ModuleType:
         "__file__": str(path_here),  # a node, which runs in its own folder, may be told to run this file
         _NAMED_AS: str(file),
     }
-    # Tracebacks must quote the plan's copy of the text, and not what is in the file today.
-    linecache.cache[str(file)] = (len(text), None, text.splitlines(keepends=True), str(file))
     try:
-        with importing_from(str(path_here.resolve().parent), first=True):
+        with importing_first_from(path_here.resolve().parent):
             return run_as_module(name, text, str(file), **attributes)
-    except (Exception, SystemExit) as error:
-        raise SystemMistake(f"{_where(error, file)}: {_summary(error)}{_import_advice(error)}") from error
+    except UserCodeError as error:
+        raise SystemMistake(f"{_where(error, file)}: {_summary(error)}{_import_advice(error.raised)}") from error
 
 
-def _import_advice(error: BaseException) -> str:
+def _import_advice(error: BaseException | None) -> str:
     package = (error.name or "").partition(".")[0] if isinstance(error, ImportError) else ""
     if package in ("harness", *SIBLINGS):
         return (
@@ -270,11 +289,16 @@ def _import_advice(error: BaseException) -> str:
 
 
 def _where(error: BaseException, file: Path) -> str:
-    """The file, and the line in it that led to the error."""
-    return f"{file}{line_of(error, str(file))}"
+    """The line of the file that led to the error, or else that of the user's other file."""
+    raised = as_raised(error)
+    if line := line_of(raised, str(file)):
+        return f"{file}{line}"
+    place = error.place if isinstance(error, UserCodeError) else place_of(raised)
+    return str(place or file)
 
 
 def _summary(error: BaseException) -> str:
+    error = as_raised(error)
     if isinstance(error, UserError):
         return str(error)
     if isinstance(error, KeyError) and traceback.extract_tb(error.__traceback__)[-1].filename == "<frozen os>":
@@ -282,7 +306,7 @@ def _summary(error: BaseException) -> str:
         return f"the variable {error.args[0]} is not set; set it in your shell"
     if isinstance(error, SyntaxError):
         return f"{error.msg}: {(error.text or '').strip()}".rstrip(": ")
-    return f"{type(error).__name__}: {error}".rstrip(": ")
+    return f"{type(error).__name__}: {message_of(error)}".rstrip(": ")
 
 
 def _class_of(module: ModuleType, file: Path, class_name: str) -> type[System]:

@@ -12,6 +12,8 @@ from pathlib import Path
 from typing import Any
 
 from harness.errors import UserError
+from harness.own_code.calls import UserCodeError, call
+from harness.own_code.modules import keep_importable
 from harness.redaction.arguments import concealed_arguments
 from harness.redaction.masking import reveal
 from harness.systems.loading.secret_pickle import dumps_without_secrets, loads_with_secrets
@@ -70,7 +72,7 @@ def to_pickle(value: Any) -> str:
         return base64.b64encode(
             pickle.dumps((sys.version_info[:2], paths, dumps_without_secrets(value, owner)))
         ).decode()
-    except (pickle.PicklingError, TypeError, ValueError) as error:
+    except (pickle.PicklingError, TypeError, ValueError, ImportError) as error:
         raise UserError(
             f"{owner.__name__} cannot be sent to other processes: {error}; create connections, locks and files in a "
             "method such as connect(), not in the object or in globals that it uses"
@@ -91,13 +93,15 @@ def from_pickle(pickled: str) -> Any:
 
 def unpickled(used: SystemUsed) -> System:
     """Load the pickled system of a plan. Raises UserError if it cannot be loaded in this process."""
+    if used.directory:  # a bundle has the modules that it imports there
+        keep_importable(Path(used.directory))
     try:
-        system: System = from_pickle(used.pickled)
-    except UserError:
-        raise
-    except Exception as error:
+        system: System = call(from_pickle, used.pickled, limit_s=None)
+    except UserCodeError as error:
+        if isinstance(error.raised, UserError):
+            raise error.raised from None
         raise UserError(
-            f"the system {used.name} in this plan cannot be loaded: {error}; name its file with --system"
+            f"the system {used.name} in this plan cannot be loaded: {error.detail}; name its file with --system"
         ) from error
     system.arguments = tuple(map(reveal, used.arguments))
     return system

@@ -8,26 +8,40 @@ On loading, ``persistent_load`` turns this *stand-in* back into an object. There
 
 import inspect
 import io
+import linecache
 import os
 import pickle
 import re
 from contextlib import suppress
+from pathlib import Path
+from types import CodeType, FunctionType, LazyImportType, ModuleType
 from typing import Any
 
+lazy import cloudpickle
+
+from harness.own_code.places import with_source
 from harness.redaction.credentials import can_be_secret, is_plain_word
 from harness.redaction.masking import PLACEHOLDER, Mask, looks_secret, reveal, shell_secrets
 from harness.redaction.secret_spellings import FRAGMENT_BYTES
 from harness.systems.containers.compose.variables import Variables, usage_of, variables_of
+from harness.systems.loading.imported_files import imported_files, string_literals
+from harness.systems.loading.used_names import all_names
 
 _ENVIRONMENT = "os.environ"
 
 
 def dumps_without_secrets(value: object, owner: type) -> bytes:
     """``owner`` is the class or function whose source shows which secrets ``value`` may hold."""
-    import cloudpickle
 
     class Pickler(cloudpickle.Pickler):  # type: ignore[misc]
         persistent_id = staticmethod(_Concealer(owner).stand_in)
+
+        def reducer_override(self, part: object) -> Any:
+            if isinstance(part, CodeType):
+                return with_source, (_Reduced(self.dispatch_table[CodeType](part)), part.co_filename, _assertions(part))
+            if isinstance(part, FunctionType) and super().reducer_override(part) is not NotImplemented:  # by value
+                _resolve_lazy_imports(part)
+            return super().reducer_override(part)
 
     stream = io.BytesIO()
     Pickler(stream).dump(value)
@@ -39,13 +53,47 @@ def loads_with_secrets(data: bytes) -> Any:
     return _Unpickler(io.BytesIO(data)).load()
 
 
+class _Reduced:
+    """Is pickled in the given way. cloudpickle's way for code leaves out the name of its file."""
+
+    def __init__(self, reduction: tuple[Any, ...]) -> None:
+        self._reduction = reduction
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return self._reduction
+
+
+def _resolve_lazy_imports(function: FunctionType) -> None:
+    """Import what the function uses, including the submodules of a package. A lazy import cannot be pickled."""
+    names = set(all_names(function.__code__))
+    for name in names & function.__globals__.keys():
+        if isinstance(function.__globals__[name], LazyImportType):
+            function.__globals__[name] = function.__globals__[name].resolve()
+            _import_submodules(function.__globals__[name], names)
+
+
+def _import_submodules(package: object, names: set[str]) -> None:
+    if isinstance(package, ModuleType):
+        for name in names:
+            member = getattr(package, name, None)
+            if getattr(member, "__name__", "") == f"{package.__name__}.{name}":
+                _import_submodules(member, names)
+
+
+def _assertions(code: CodeType) -> dict[int, str]:
+    """The lines that a failed ``assert`` quotes, by number. The file may be edited or missing by then."""
+    numbers = sorted({number for _, _, number in code.co_lines() if number})
+    lines = {number: linecache.getline(code.co_filename, number).strip() for number in numbers}
+    return {number: line for number, line in lines.items() if re.search(r"\bassert\b", line)}
+
+
 class _Concealer:
     def __init__(self, class_: type) -> None:
         source = ""
         with suppress(OSError, TypeError):  # a notebook has no source file
             source = inspect.getsource(inspect.getmodule(class_) or class_)
         self._sources = variables_of(class_)
-        secrets = shell_secrets(set(re.findall(r"\w+", source)))
+        secrets = shell_secrets(set(re.findall(r"\w+", " ".join([source, *_imported_strings(class_, source)]))))
         for variables in self._sources:
             values = sorted(usage_of(variables).values)
             secrets |= {value: name for name, value in values if _is_read_again(name, value)}
@@ -70,6 +118,13 @@ class _Concealer:
         else:
             return None
         return None if masked == value else (masked, self._sources)
+
+
+def _imported_strings(owner: type, source: str) -> list[str]:
+    """A module beside the owner's may have read a variable for it."""
+    file = getattr(inspect.getmodule(owner), "__file__", None)
+    texts = imported_files(source, Path(file).parent).values() if file else ()
+    return [string for text in texts for string in string_literals(text)]
 
 
 def _is_read_again(name: str, value: str) -> bool:

@@ -1,15 +1,13 @@
-"""The secrets of a plan's system: in the variables that it uses, and in the files of its project.
+"""The secrets of a plan's code: in the variables that it uses, and in the files of its project.
 
 ``harness/redaction/masking.py`` has the rule for variables, and ``harness/redaction/secret_files.py`` that for files.
 """
 
-import base64
 import os
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
-from functools import lru_cache
 from pathlib import Path
 
 from harness.errors import UserError
@@ -33,7 +31,7 @@ from harness.systems.image import Image
 from harness.systems.loading.find import folder_of, load
 from harness.systems.loading.from_plan import named_system
 from harness.systems.loading.hooks import images_of, services_of
-from harness.systems.loading.imported_files import imported_files, string_literals
+from harness.systems.loading.plan_code import PlanCode, code_of, faults_and_checkers
 from harness.systems.service import Service
 from harness.systems.system import System
 from nemesis.plan import Plan, SystemUsed
@@ -69,74 +67,82 @@ def secrets_of(plan: Plan, files: Iterable[Path] = ()) -> dict[str, str]:
 
     ``files``: more files that may hold some, such as those that the run has opened.
     """
-    secrets = setting_secrets(plan)
-    if kind_for(plan).has_system_file:
-        for value, name in [*_file_secrets(named_system(plan), files).items(), *(_GIVEN.get() or {}).items()]:
-            secrets.setdefault(value, name)
-        return _url_parts(named_system(plan)) | secrets
-    return secrets
+    used, code = named_system(plan), code_of(plan)
+    usage = _variables_used(used, code)
+    secrets = shell_secrets() | _code_secrets(used, code, usage)
+    if not kind_for(plan).has_system_file and not faults_and_checkers(plan):
+        return secrets
+    for value, name in [*_file_secrets(used, code, usage, files).items(), *(_GIVEN.get() or {}).items()]:
+        secrets.setdefault(value, name)
+    return _url_parts(code, usage) | secrets
 
 
-def _url_parts(used: SystemUsed) -> dict[str, str]:
+def _url_parts(code: PlanCode, usage: Usage) -> dict[str, str]:
     """The nodes inherit the shell, so its URLs count even if the system does not name them."""
     parts: dict[str, str] = {}
-    for name, value in [*sorted(os.environ.items()), *sorted(variables_used(used).values)]:
-        parts |= dict.fromkeys([*url_secrets(value).in_place, *_private_values(value, used)], name)
+    for name, value in [*sorted(os.environ.items()), *sorted(usage.values)]:
+        parts |= dict.fromkeys([*url_secrets(value).in_place, *_private_values(value, code)], name)
     return parts
 
 
-def _private_values(url: str, used: SystemUsed) -> list[str]:
-    return [value for value in url_secrets(url).alone if value not in (used.text or "")]
+def _private_values(url: str, code: PlanCode) -> list[str]:
+    return [value for value in url_secrets(url).alone if not any(value in text for text in code.copies.values())]
 
 
 def setting_secrets(plan: Plan) -> dict[str, str]:
-    """The secrets of the shell and of the system's settings. Unlike those in files, they can be set by their names."""
-    if not kind_for(plan).has_system_file:
-        return shell_secrets()
-    return shell_secrets() | system_secrets(named_system(plan))
+    """The secrets of the shell and of the plan's settings. Unlike those in files, they can be set by their names."""
+    return shell_secrets() | code_secrets(plan)
 
 
-def _file_secrets(used: SystemUsed, more: Iterable[Path]) -> dict[str, str]:
-    secrets = secrets_in_files(dict.fromkeys([*_project_files(used), *more]))
-    secrets |= dict.fromkeys(private_keys_in((used.text or "").encode(errors="replace")), PRIVATE_KEY)
-    # The variables that the system uses follow their own rule, although they come from a file such as .env.
-    variables = {value for _, value in variables_used(used).values} if secrets else set()
-    return {value: name for value, name in secrets.items() if value not in variables and not _is_public(value, used)}
+def _file_secrets(used: SystemUsed, code: PlanCode, usage: Usage, more: Iterable[Path]) -> dict[str, str]:
+    secrets = secrets_in_files(dict.fromkeys([*_project_files(used, code), *more]))
+    for text in code.copies.values():
+        secrets |= dict.fromkeys(private_keys_in(text.encode(errors="replace")), PRIVATE_KEY)
+    # The variables that the code uses follow their own rule, although they come from a file such as .env.
+    variables = {value for _, value in usage.values}
+    return {value: name for value, name in secrets.items() if value not in variables and not _is_public(value, code)}
 
 
-def _project_files(used: SystemUsed) -> Iterator[Path]:
-    """The files that the system names or mounts, and the likely ones in its directories, as a node may open any."""
-    folders = [Path(used.directory).absolute()]
-    strings = list(used.arguments)
-    if used.text is not None or used.pickled:
-        system = load(used)
-        folders.append(folder_of(system))
-        strings += _strings_in_code(used.text or "", folder_of(system))
-        for folder in dict.fromkeys(folders):
-            if not is_shared_directory(folder):
-                yield from likely_secret_files(folder)
-            elif folder == folder_of(system):
-                yield from likely_secret_files(folder, depth=0)
-        for mount in _mounts(system):
-            yield mount
-            yield from likely_secret_files(mount)
+def _project_files(used: SystemUsed, code: PlanCode) -> Iterator[Path]:
+    """The files that the code names or mounts, and the likely ones in its directories, as a node may open any."""
+    system = _own_system(used)
+    code_folders = [folder_of(system), *code.folders] if system else code.folders
+    folders = dict.fromkeys([Path(used.directory).absolute(), *code_folders])
+    for folder in folders if code_folders else ():
+        if not is_shared_directory(folder):
+            yield from likely_secret_files(folder)
+        elif folder in code_folders:
+            yield from likely_secret_files(folder, depth=0)
+    for mount in _mounts(system) if system else ():
+        yield mount
+        yield from likely_secret_files(mount)
+    strings = [*used.arguments, *code.strings, *code.pickled_strings]
     names = dict.fromkeys(name for string in strings for name in (string, *re.split(r"[\s=:,]", string)))
-    for folder in dict.fromkeys(folders):
+    for folder in folders:
         paths = (os.path.join(folder, os.path.expanduser(name)) for name in names if "\0" not in name)  # noqa: PTH111, PTH118
         yield from map(Path, filter(os.path.isfile, paths))
 
 
-def _is_public(value: str, used: SystemUsed) -> bool:
-    """The plan stores the system file anyway, and the file's patterns must still match the logs."""
-    return is_plain_word(value) and bool(re.search(rf"\b{re.escape(value)}\b", used.text or ""))
+def _own_system(used: SystemUsed) -> System | None:
+    """None for a bundled system, and for the built-in Paxos."""
+    return load(used) if used.text is not None or used.pickled else None
 
 
-def system_secrets(used: SystemUsed) -> dict[str, str]:
-    """The secrets that the system uses, as value -> name. Of a URL or a command, only parts are."""
-    if used.text is None and not used.pickled:  # a bundled system
-        return {}
-    settings = list(_settings_of_containers(load(used)))
-    usage = variables_used(used)
+def _is_public(value: str, code: PlanCode) -> bool:
+    """The plan stores its copies of files anyway, and a system file's patterns must still match the logs."""
+    word = rf"\b{re.escape(value)}\b"
+    return is_plain_word(value) and any(re.search(word, text) for text in code.copies.values())
+
+
+def code_secrets(plan: Plan) -> dict[str, str]:
+    """The secrets that the plan's code uses, as value -> name. Of a URL or a command, only parts are."""
+    used, code = named_system(plan), code_of(plan)
+    return _code_secrets(used, code, _variables_used(used, code))
+
+
+def _code_secrets(used: SystemUsed, code: PlanCode, usage: Usage) -> dict[str, str]:
+    system = _own_system(used)
+    settings = list(_settings_of_containers(system)) if system else []
     variables = {value: name for name, value in sorted(usage.values)}
     found = [(name, value) for name, value in sorted(usage.values) if _is_secret_as_a_whole(name, value)]
     found += [(file.name, text.strip()) for file, text in usage.secret_files.items() if can_be_secret(text)]
@@ -146,10 +152,10 @@ def system_secrets(used: SystemUsed) -> dict[str, str]:
         found += [(inner, value[start:end]) for start, end, inner in credentials_in(value)]
     for name, value in sorted(usage.values):
         known = [secret for _, secret in found]
-        found += [(f"{name}_PART", part) for part in _private_values(value, used) if part not in known]
+        found += [(f"{name}_PART", part) for part in _private_values(value, code) if part not in known]
     secrets: dict[str, str] = {}
     for name, value in found:
-        if value not in secrets and not _is_public(value, used):
+        if value not in secrets and not _is_public(value, code):
             secrets[value] = variables.get(value) or unused_name(name, {*secrets.values(), *variables.values()})
     return secrets
 
@@ -196,19 +202,25 @@ def _configuration(mount: Path) -> Iterator[str]:
                 yield file.read_text("utf-8")
 
 
-def variables_used(used: SystemUsed) -> Usage:
-    """The values read through ``Variables``, and the shell and .env variables that the system's code names."""
+def variables_used(plan: Plan) -> Usage:
+    """The values read through ``Variables``, and the shell and .env variables that the plan's code names."""
+    return _variables_used(named_system(plan), code_of(plan))
+
+
+def _variables_used(used: SystemUsed, code: PlanCode) -> Usage:
     total = Usage.empty()
-    if used.text is None and not used.pickled:  # a bundled system
-        return total
-    system = load(used)
-    folder = folder_of(system)
-    names = _words_in_strings(used.text or "", folder) | set(PLACEHOLDER.findall(" ".join(used.arguments)))
-    pickled = base64.b64decode(used.pickled)
-    for name, value in [*os.environ.items(), *_dot_env(folder).items()]:
-        if (name in names or os.fsencode(name) in pickled) and not SHELL_VARIABLE.fullmatch(name):
-            total.values.add((name, value))
-    for usage in map(usage_of, variables_of(type(system))):
+    system = _own_system(used)
+    names = set(re.findall(r"\w+", " ".join(code.all_strings())))
+    folders = code.folders
+    if system:
+        names.update(PLACEHOLDER.findall(" ".join(used.arguments)))
+        folders = [folder_of(system), *folders]
+    elif code.pickled_strings:
+        folders = [Path.cwd(), *folders]
+    for variables in (os.environ, *map(_dot_env, dict.fromkeys(folders))):
+        named = (name for name in names.intersection(variables) if not SHELL_VARIABLE.fullmatch(name))
+        total.values.update((name, variables[name]) for name in named)
+    for usage in map(usage_of, variables_of(type(system)) if system else ()):
         total.values.update(usage.values)
         for file, values in usage.env_files.items():
             total.env_files.setdefault(file, {}).update(values)
@@ -216,18 +228,6 @@ def variables_used(used: SystemUsed) -> Usage:
         total.raw_files.update(usage.raw_files)
         total.compose_files.update(usage.compose_files)
     return total
-
-
-@lru_cache(maxsize=16)
-def _words_in_strings(text: str, folder: Path) -> frozenset[str]:
-    return frozenset(re.findall(r"\w+", " ".join(_strings_in_code(text, folder))))
-
-
-@lru_cache(maxsize=16)
-def _strings_in_code(text: str, folder: Path) -> tuple[str, ...]:
-    """The string literals of a system file, and of the modules that it imports from its folder."""
-    sources = [text, *imported_files(text, folder).values()]
-    return tuple(string for source in sources for string in string_literals(source))
 
 
 def _dot_env(folder: Path) -> dict[str, str]:

@@ -7,15 +7,19 @@ import hashlib
 import inspect
 import sys
 from pathlib import Path
+from types import ModuleType
 from typing import Any
 
 from harness.errors import UserError
-from harness.own_files import file_of
+from harness.own_code import calls
+from harness.own_code.calls import NEVER_RUNS, UserCodeError, call, is_generator_function
+from harness.own_code.modules import keep_importable, run_as_module
+from harness.own_code.places import definition_of
+from harness.own_files import file_of, not_loadable
 from harness.systems.loading.pickling import from_pickle, to_pickle
 from harness.trust import admit
 from nemesis.suggest import did_you_mean
 from nemesis.user_code import UserCode
-from paxos_impl.source_modules import importing_from, line_of, run_as_module
 
 
 def stored_fault(given: object, folder: Path = Path()) -> UserCode:
@@ -25,11 +29,13 @@ def stored_fault(given: object, folder: Path = Path()) -> UserCode:
     for method in ("inject", "heal"):
         if not callable(getattr(fault, method, None)):
             raise UserError(f"{code.name} is not a fault; give the class a method {method}(self, process)")
+        if is_generator_function(function := getattr(fault, method)):
+            raise UserError(f"{definition_of(function) or code.file}: {code.name}.{method}() {NEVER_RUNS}")
     if inspect.isclass(fault):
         try:
-            fault()
-        except Exception as error:
-            raise UserError(f"{code.name}() fails: {error}; pass an object, or give its parameters defaults") from error
+            call(fault, limit_s=calls.FAULT_LIMIT_S)
+        except UserCodeError as error:
+            raise UserError(f"{code.name}() {error}; pass an object, or give its parameters defaults") from error
     return code
 
 
@@ -65,22 +71,20 @@ def admit_code(code: UserCode) -> None:
 def loaded(code: UserCode) -> Any:
     """Execute the code, and return the class, function or object. Raises UserError."""
     admit_code(code)
+    if code.file:
+        keep_importable(Path(code.file).parent)
     try:
         if code.pickled:
-            return from_pickle(code.pickled)
-        members = _members(code)
-    except (Exception, SystemExit) as error:
-        where = code.file + line_of(error, code.file) or code.name
-        raise UserError(f"{where} cannot be loaded: {type(error).__name__}: {error}") from error
-    if code.name not in members:
-        raise UserError(f"{code.file} does not define {code.name!r}{did_you_mean(code.name, members)}")
-    return members[code.name]
+            return call(from_pickle, code.pickled, limit_s=None)
+        module = _module(code)
+        if code.name in vars(module):
+            return call(getattr, module, code.name, limit_s=None)  # it may be imported lazily
+    except UserCodeError as error:
+        raise not_loadable(code.name if code.pickled else code.file, error) from error
+    raise UserError(f"{code.file} does not define {code.name!r}{did_you_mean(code.name, vars(module))}")
 
 
-def _members(code: UserCode) -> dict[str, Any]:
+def _module(code: UserCode) -> ModuleType:
     """Run the copy of the file, once in each process."""
-    module_name = "_user_code_" + hashlib.sha256(ascii((code.file, code.text)).encode()).hexdigest()[:16]
-    if module_name not in sys.modules:
-        with importing_from(str(Path(code.file).parent), first=False):
-            run_as_module(module_name, code.text, code.file, __file__=code.file)
-    return vars(sys.modules[module_name])
+    name = "_user_code_" + hashlib.sha256(ascii((code.file, code.text)).encode()).hexdigest()[:16]
+    return sys.modules.get(name) or run_as_module(name, code.text, code.file, __file__=code.file)

@@ -8,7 +8,6 @@ from typing import NamedTuple
 from harness.errors import UserError
 from harness.systems.launching.node_command import commands_of
 from harness.systems.launching.placement import image_of
-from harness.systems.loading.find import as_system_mistake
 from harness.systems.loading.hooks import client_roles, has_hook, own_members
 from harness.systems.system import Cluster, System
 
@@ -48,8 +47,7 @@ def missing_trust(system: System, cluster: Cluster) -> str:
     if not system.roles and not has_hook(system, "processes"):
         return ""
     try:
-        with as_system_mistake(system):
-            parts = list(_parts(system, cluster))
+        parts = list(_parts(system, cluster))
     except UserError:  # the run reports it
         return ""
     served = client_roles(system)

@@ -27,7 +27,7 @@ WORDS = {
     "linearizability": "Violation found",
     "inconclusive": "Inconclusive",
     "interrupted": "Inconclusive",
-    "error": "The harness failed",
+    "error": "The harness or a checker failed",
     "hostile": "Violation found",
 }
 SMALL_TEXT = """[...document.querySelectorAll("main *")]

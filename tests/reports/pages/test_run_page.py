@@ -30,7 +30,7 @@ WORDS = {
     "linearizability": "Violation found",
     "inconclusive": "Inconclusive",
     "interrupted": "Inconclusive",
-    "error": "The harness failed",
+    "error": "The harness or a checker failed",
     "hostile": "Violation found",
 }
 SECTIONS = ["reproduce", "counterexample", "timeline", "faults", "agreement", "coverage", "files"]

@@ -11,6 +11,7 @@ from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
 from harness.checkers.linearizability.sequential import Illegal
+from harness.own_code.modules import resolved
 from harness.systems.loading.used_names import all_names
 
 MAX_OBJECTS = 50_000
@@ -22,6 +23,7 @@ class ReachableCode:
         self.names: set[str] = set()
         """The globals and attributes that the code uses."""
         self.raises = False
+        self._imports_unseen_code = False
         self._seen: dict[int, Any] = {}
         waiting = [root]
         while waiting and len(self._seen) < MAX_OBJECTS:
@@ -29,7 +31,8 @@ class ReachableCode:
             if id(value) not in self._seen:
                 self._seen[id(value)] = value
                 waiting += self._visit(value)
-        self.can_reject = bool(waiting) or id(Illegal) in self._seen or "Illegal" in self.names
+        is_incomplete = bool(waiting) or self._imports_unseen_code
+        self.can_reject = is_incomplete or id(Illegal) in self._seen or "Illegal" in self.names
 
     def _visit(self, value: Any) -> list[Any]:
         """Record the value, and return what it refers to."""
@@ -39,7 +42,10 @@ class ReachableCode:
             return [*value, type(value)]
         if isinstance(value, CodeType):
             self.names.update(value.co_names)
-            self.raises |= any(step.opname == "RAISE_VARARGS" for step in dis.get_instructions(value))
+            steps = list(dis.get_instructions(value))
+            self.raises |= any(step.opname == "RAISE_VARARGS" for step in steps)
+            imported = {step.argval.partition(".")[0] for step in steps if step.opname == "IMPORT_NAME"}
+            self._imports_unseen_code |= not imported <= _NOT_THE_USERS
             return list(value.co_consts)
         if isinstance(value, FunctionType):
             return _used_by(value) if _is_users(value) else []
@@ -58,10 +64,10 @@ def _is_users(definition: Any) -> bool:
 
 def _used_by(function: FunctionType) -> list[Any]:
     names = set(all_names(function.__code__))
-    used = [function.__globals__.get(name) for name in names]
+    used = [resolved(function.__globals__.get(name)) for name in names]
     used += inspect.getclosurevars(function).nonlocals.values()
     modules = [value for value in used if isinstance(value, ModuleType)]
     for module in modules:
         if module.__name__ not in sys.stdlib_module_names:
-            used += [vars(module).get(name) for name in names]
+            used += [resolved(vars(module).get(name)) for name in names]
     return [function.__code__, function.__defaults__, *used]

@@ -4,17 +4,22 @@ import ast
 import copy
 import functools
 import hashlib
+import importlib.util
 import inspect
 import re
 import sys
 import textwrap
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path, PurePath
 from types import FunctionType, ModuleType
 from typing import Any
 
+from harness.own_code.calls import UserCodeError, call
+from harness.own_code.modules import resolved
 from harness.regression.build_files import is_installed
 from harness.runs.opened_files import is_users_file
+from harness.systems.loading.imported_files import imported_files, imports_in
 
 _MAX_DEPTH = 12
 _ONLY_NAMES = ("name", "about")
@@ -67,8 +72,52 @@ def _hashed(text: str) -> str:
 
 
 def _is_own(definition: FunctionType | type) -> bool:
-    file = getattr(sys.modules.get(definition.__module__), "__file__", None)
+    return _is_own_file(getattr(sys.modules.get(definition.__module__), "__file__", None))
+
+
+def _is_own_file(file: str | None) -> bool:
     return file is not None and is_users_file(file) and not is_installed(Path(file))
+
+
+def _is_own_module(name: str) -> bool:
+    """Whether the top-level package of that name is the user's. It is not imported."""
+    try:
+        spec = importlib.util.find_spec(name.partition(".")[0])
+    except ImportError, ValueError:
+        return False
+    if spec is None:
+        return False
+    places = [spec.origin] if spec.has_location else [f"{folder}/" for folder in spec.submodule_search_locations or ()]
+    return any(map(_is_own_file, places))
+
+
+def _is_users_module(value: object) -> bool:
+    return isinstance(value, ModuleType) and is_users_file(getattr(value, "__file__", None) or "/usr/")
+
+
+def _member(holder: object, name: str) -> object:
+    """A module may import its members only when they are used, but an object's properties must not run."""
+    if isinstance(holder, ModuleType):
+        with suppress(UserCodeError):
+            return call(getattr, holder, name, limit_s=None)
+    return inspect.getattr_static(holder, name, name)
+
+
+def _whole_module(module: ModuleType) -> str:
+    """All of its code and of what it imports, for a module of which any member may be used."""
+    file = getattr(module, "__file__", None)
+    if file is None or not _is_own_file(file):
+        return module.__name__
+    path = Path(file)
+    depth = module.__name__.count(".") + (path.name == "__init__.py")
+    texts = imported_files(f"import {module.__name__}", path.parents[depth]).values()
+    return str(sorted(map(_without_layout, texts or [path.read_text("utf-8-sig")])))
+
+
+def _without_layout(text: str) -> str:
+    with suppress(SyntaxError, ValueError):
+        return _hashed(ast.unparse(ast.parse(text)))
+    return _hashed(text)
 
 
 class _Reader:
@@ -83,6 +132,7 @@ class _Reader:
         self._open: list[int] = []
 
     def text(self, value: Any) -> str:
+        value = resolved(value)
         if id(value) in self._open or len(self._open) > _MAX_DEPTH:
             return "…"
         self._open.append(id(value))
@@ -93,7 +143,7 @@ class _Reader:
 
     def _of_code(self, value: Any) -> str:
         if isinstance(value, ModuleType):
-            return value.__name__
+            return _whole_module(value)
         if isinstance(value, functools.partial):
             return self.text([value.func, value.args, value.keywords])
         if isinstance(value, property):
@@ -172,6 +222,10 @@ class _Anonymous(ast.NodeTransformer):
     def __init__(self, reader: _Reader | None, function: FunctionType, tree: ast.AST) -> None:
         self._reader = reader
         self._outer = {**function.__globals__, **inspect.getclosurevars(function).nonlocals}
+        self._globals = function.__globals__
+        for node in ast.walk(tree):
+            if isinstance(node, ast.Import | ast.ImportFrom) and self._imports_own_code(node):
+                self._outer |= self._bound_by(node)
         parameters = [node.arg for node in ast.walk(tree) if isinstance(node, ast.arg)]
         stored = [node.id for node in ast.walk(tree) if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store)]
         self._local = {name: f"_{number}" for number, name in enumerate(dict.fromkeys([*parameters, *stored]))}
@@ -188,15 +242,47 @@ class _Anonymous(ast.NodeTransformer):
     def visit_arg(self, node: ast.arg) -> ast.AST:
         return ast.arg(self._local[node.arg])
 
+    def visit_Import(self, node: ast.Import | ast.ImportFrom) -> ast.AST | None:
+        """The names that it binds are replaced where they are used, as if it were at the top of the file."""
+        return None if self._imports_own_code(node) else node
+
+    visit_ImportFrom = visit_Import
+
+    def visit_Call(self, node: ast.Call) -> ast.AST:
+        """Replaces ``import_module("name")``."""
+        if self._reader is None or not self._imports_own_code(node):
+            return self.generic_visit(node)
+        (imported,) = imports_in(node)
+        name = "." * imported.level + imported.module
+        with suppress(UserCodeError):
+            module = call(importlib.import_module, name, self._globals.get("__package__"), limit_s=None)
+            return ast.Constant(self._reader.text(module))
+        return node
+
     def visit_Attribute(self, node: ast.Attribute) -> ast.AST:
-        if self._reader is not None and isinstance(node.value, ast.Name):
-            holder = self._reader.owner if node.value.id == "self" else self._outer.get(node.value.id)
-            is_own_module = isinstance(holder, ModuleType) and is_users_file(
-                getattr(holder, "__file__", None) or "/usr/"
-            )
-            if holder is not None and (is_own_module or holder is self._reader.owner):
-                return ast.Constant(self._reader.text(inspect.getattr_static(holder, node.attr, node.attr)))
+        if self._reader is not None:
+            is_self = isinstance(node.value, ast.Name) and node.value.id == "self"
+            holder = self._reader.owner if is_self else self._value_of(node.value)
+            if holder is not None and (_is_users_module(holder) or holder is self._reader.owner):
+                return ast.Constant(self._reader.text(_member(holder, node.attr)))
         return self.generic_visit(node)
+
+    def _value_of(self, node: ast.AST) -> object:
+        """What a name stands for, or a dotted name that leads to one of the user's modules. Otherwise None."""
+        if isinstance(node, ast.Name):
+            return resolved(self._outer.get(node.id))
+        if isinstance(node, ast.Attribute) and isinstance(package := self._value_of(node.value), ModuleType):
+            return _member(package, node.attr) if _is_own_module(package.__name__) else None
+        return None
+
+    def _imports_own_code(self, node: ast.AST) -> bool:
+        return any(imported.level or _is_own_module(imported.module) for imported in imports_in(node))
+
+    def _bound_by(self, statement: ast.stmt) -> dict[str, object]:
+        bound: dict[str, object] = {}
+        with suppress(UserCodeError):  # a run reports it
+            call(exec, ast.unparse(statement), self._globals, bound, limit_s=None)
+        return bound
 
     def visit_Name(self, node: ast.Name) -> ast.AST:
         if node.id in self._local:

@@ -17,7 +17,7 @@ from harness.failures.reproducing.shrinking.shrinker import shrink
 from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation, simulate
 from harness.paxos.shrinking import SimulatorTactics, _trigger_candidates
 from harness.stored.plans import load_plan
-from harness.workers.time_limit import Hang
+from harness.time_limit import Hang
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Cluster, Plan, Plant, Workload
 from paxos_impl.mutants.registry import find, hash_of

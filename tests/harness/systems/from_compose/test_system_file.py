@@ -11,7 +11,8 @@ from harness import Image, Service
 from harness.cli import torture
 from harness.errors import UserError
 from harness.systems.loading.find import load, named
-from harness.systems.loading.secret_values import system_secrets
+from harness.systems.loading.secret_values import code_secrets
+from nemesis.plan import Plan
 
 COMPOSE = """
 name: shop
@@ -220,7 +221,7 @@ configs: {one: {content: "password = xyzzy-4"}}
         {"/one": "password = xyzzy-4"},
     )
     assert (b.cmd, b.env) == (["run", "--secret=xyzzy 6"], {"PASSWORD": "xyzzy-7"})
-    assert len(system_secrets(named(str(tmp_path / "system.py")))) == 7
+    assert len(code_secrets(Plan(system=named(str(tmp_path / "system.py"))))) == 7
     write(tmp_path, {"base.yaml": "services: {}", "later.py": source})
     with pytest.raises(UserError, match=r"no longer in .*base\.yaml"):
         load(named(str(tmp_path / "later.py")))

@@ -8,14 +8,14 @@ import time
 from collections.abc import Iterator
 from types import FrameType
 
-from harness.errors import UserError
+from harness.errors import Interruption, UserError
 from harness.ipc import procfs
 
 LONGEST_TICK_S = 1.0
 LOAD_S = 10.0
 
 
-class Hang(BaseException):
+class Hang(Interruption):
     """The block did not end in time. It is not an Exception, because backends treat those as crashes of a node."""
 
 
