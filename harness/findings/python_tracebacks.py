@@ -21,36 +21,23 @@ Python prints a cause before its effect, and the members of a group after it, be
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
+from itertools import takewhile
 from typing import NamedTuple
 
-ANNOUNCEMENTS = (
-    "Exception in thread ",
-    "Exception ignored in thread started by",
-    "exception was never retrieved",  # an asyncio task or future
-    "Exception in callback ",
-    "Unhandled exception in client_connected_cb",
-    "Fatal error: protocol.",
-    "Exception occurred during processing of request",  # socketserver
-    "failed _onTick in ",  # the event loop of PySyncObj, which goes on like that of asyncio
-)
-"""Python prints one of these before the traceback that ends a thread or task, while its process keeps running."""
-PROCESS_ANNOUNCEMENT = re.compile(r"Process .*:$")
-"""``multiprocessing`` prints this, with the name that the program has chosen. So may any logger."""
-PROCESS_ENTRY = "in _bootstrap"
-"""Only the traceback that ends a process of ``multiprocessing`` begins with this frame."""
-PROGRAMMING_ERROR = r"(Attribute|Type|Key|Index|Name|UnboundLocal|ZeroDivision|Recursion)Error\b"
-"""Other exceptions, such as connection errors, are normal under faults."""
+from harness.findings.error_classes import is_accident, is_lost_connection, is_request_to_stop
+
 REPORT_LINES = 300
 LONGEST_LINE = 1000
-_ANNOUNCEMENT_LINES = 6
-"""asyncio describes the task or transport on several lines before the traceback."""
 _FOREIGN_LINES = 2
 """Other threads may print this many lines into a traceback."""
+_MESSAGE_LINES = 5
 
 _HEADER = re.compile(r"(Exception Group )?Traceback \(most recent call last\)")
 _FRAME = re.compile(r'\s+File "(?P<file>.*)", line (?P<line>\d+),? in (?P<function>\S+)')
 _EXCEPTION = re.compile(r"[A-Za-z_][\w.<>]*(: |:?$)")
-_BUG = re.compile(rf"AssertionError\b|{PROGRAMMING_ERROR}")
+_USUAL_EXCEPTION = re.compile(r"([\w<>]+\.)*[A-Z]\w*[a-z]\w*(: |$)|(\w+\.)+\w+: ")
+"""Unlike most lines of other threads, it begins with a class in the usual spelling, or with a module."""
+STANDARD_LIBRARY = re.compile(r"^<frozen |/lib/python3[\d.]*t?/(?!(site|dist)-packages/)")
 _MARGIN = re.compile(r"((?:  )+)(?:\|(?: |$)|\+ (?=Exception Group))")
 _SEPARATOR = re.compile(r"((?:  )+)\+(-\+)?-{16}( \d+ )?")
 _CAUSE = "The above exception was the direct cause"
@@ -84,15 +71,24 @@ class Raised:
 
     @property
     def culprit(self) -> Raised:
-        """Itself, or for a group the first member that shows a bug, or else the first."""
-        culprits = [member.culprit for member in self.members]
-        bugs = [culprit for culprit in culprits if _BUG.match(culprit.text)]
-        return next(iter([*bugs, *culprits]), self)
+        """Itself, or for a group the first member that a fault is the least likely to explain."""
+        return min((member.culprit for member in self.members), key=_harmlessness, default=self)
+
+    @property
+    def is_raised_by_program(self) -> bool:
+        is_in_program = bool(self.frames) and not STANDARD_LIBRARY.search(self.frames[-1].file)
+        return is_in_program and re.search(r"\braise\b", self.statement) is not None
 
     @property
     def root_cause(self) -> Raised:
         culprit = self.culprit
         return culprit.cause.root_cause if culprit.cause else culprit
+
+
+def _harmlessness(raised: Raised) -> int:
+    if is_accident(raised.text) or raised.text.startswith("AssertionError"):
+        return 0
+    return 2 if is_lost_connection(raised.root_cause.text) or is_request_to_stop(raised.text) else 1
 
 
 def without_margin(line: str) -> str:
@@ -138,30 +134,30 @@ def culprit_around(lines: Sequence[str], position: int) -> int:
     return outermost.culprit.position if outermost else position
 
 
-def uncaught_programming_error(lines: Sequence[str], position: int) -> int | None:
-    """If this line shows that a programming error has ended a thread, task or child process: the exception's index."""
-    if any(announcement in lines[position] for announcement in ANNOUNCEMENTS):
-        nearby = range(position, len(lines))[:_ANNOUNCEMENT_LINES]
-    elif _is_process_entry(lines[position]):
-        nearby = range(position - 1, -1, -1)[: _FOREIGN_LINES + 1]
-    else:
-        return None
-    header = next((index for index in nearby if is_header(lines[index])), None)
-    if header is None:
-        return None
-    reader = _Reader(lines, header, header + REPORT_LINES)
+def last_of_chain(lines: Sequence[str], header: int) -> Raised | None:
+    """The last exception of the report that begins at this line, however much other threads have printed into it."""
+    found = []
+    for skips_foreign_lines in (True, False):
+        reader = _Reader(lines, header, header + REPORT_LINES, skips_foreign_lines=skips_foreign_lines)
+        reader.read_all()
+        if reader.outermost:
+            first, *later = reader.outermost
+            found.append([first, *takewhile(lambda raised: raised.earlier, later)][-1])
+    # A class with an unusual spelling is taken only if no usual one follows before the next report.
+    positions = [raised.position for raised in found]
+    between = lines[min(positions, default=0) : max(positions, default=0)]
+    is_next_report = any(map(is_header, between)) and positions[0] > positions[-1]
+    return found[-1] if is_next_report else next(iter(found), None)
+
+
+def ending(lines: Sequence[str]) -> Raised | None:
+    """The exception whose traceback comes last in these lines. Its message may go on for a few more."""
+    reader = _Reader(lines, max(0, len(lines) - REPORT_LINES), len(lines))
     reader.read_all()
-    uncaught = None
-    for raised in reader.outermost:
-        if uncaught and not raised.earlier:  # that is another report
-            break
-        uncaught = raised.culprit
-    return uncaught.position if uncaught and re.match(PROGRAMMING_ERROR, uncaught.text) else None
-
-
-def _is_process_entry(line: str) -> bool:
-    frame = frame_in(line)
-    return frame is not None and frame.function == "_bootstrap" and frame.file.endswith("/process.py")
+    if not reader.outermost:
+        return None
+    last = reader.outermost[-1]
+    return last if len(lines) - max(last.position, last.last_position) <= _MESSAGE_LINES else None
 
 
 def _around(lines: Sequence[str], position: int) -> list[Raised]:
@@ -171,10 +167,11 @@ def _around(lines: Sequence[str], position: int) -> list[Raised]:
 class _Reader:
     """Reads ``lines[start:end]`` in one pass. A line's *depth* is the number of steps by which its margin is indented."""
 
-    def __init__(self, lines: Sequence[str], start: int, end: int) -> None:
+    def __init__(self, lines: Sequence[str], start: int, end: int, *, skips_foreign_lines: bool = False) -> None:
         self.outermost: list[Raised] = []
         """The exceptions that are in no group."""
         self._lines = lines
+        self._skips_foreign_lines = skips_foreign_lines
         self._positions = range(start, min(end, len(lines)))
         self._frames: list[Frame] = []
         self._statement = ""
@@ -213,6 +210,8 @@ class _Reader:
             self._notice = text
         elif _HEADER.match(text):
             self._frames = []
+        elif self._skips_foreign_lines and not _USUAL_EXCEPTION.match(text):
+            pass
         elif _EXCEPTION.match(text) and (self._frames or self._begins_member):
             return True
         elif text:

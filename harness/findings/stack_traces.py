@@ -42,7 +42,6 @@ _GLIBC = re.compile(r"(?P<file>\S+)\((?P<function>\w*)\+0x[\da-f]+\) ?\[0x[\da-f
 """``./server(log_append+0x1d) [0x4008f2]``"""
 _C_RUNTIME = re.compile(r"^__|^std::|^_start\b|libsanitizer|compiler-rt|sysdeps/|\blib(c|\w+san|pthread|stdc\+\+)[.-]")
 
-_PYTHON_RUNTIME = re.compile(r"^<frozen |/lib/python3[\d.]*/(?!(site|dist)-packages/)")
 _PYTHON_ANONYMOUS = re.compile(r"<(lambda|genexpr|\w+comp)>")
 
 _TRACE_TEXT = re.compile(r"\s|$|goroutine \d+ |created by |\[signal |stack backtrace:")
@@ -116,4 +115,4 @@ def _frame_in(line: str) -> _Frame | None:
 
 def _python_frame(frame: python_tracebacks.Frame) -> _Frame:
     function = "" if _PYTHON_ANONYMOUS.match(frame.function) else frame.function
-    return _Frame(function, bool(_PYTHON_RUNTIME.search(frame.file)))
+    return _Frame(function, bool(python_tracebacks.STANDARD_LIBRARY.search(frame.file)))

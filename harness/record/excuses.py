@@ -62,7 +62,7 @@ RULES = {
         "node, and only a minority of the nodes is damaged. After a `wipe`, the node must start again",
     ),
     "exit/child-killed": Rule(
-        "an exit or a panic",
+        "an exit, or a panic other than an uncaught error that the program survives",
         "a fault that has [killed a child of this process](your-system.md#forked-processes) is still active, "
         "and the system does not exclude `kill`",
     ),
@@ -73,14 +73,20 @@ RULES = {
     ),
     "exit/clean": Rule(
         "an exit with code 0, SIGTERM or SIGKILL before the final heal",
-        "a fault has reached this process, that fault is active or ended "
-        "within `recovery_s`, and no verification has passed since. An operator action on the node excuses the exit "
-        "until `recovery_s` is over and a verification has passed. A removal excuses it until the removal is undone",
+        "an operator action has run on the node. That excuses the exit until `recovery_s` is over and a verification "
+        "has passed. A removal excuses it until the removal is undone",
+    ),
+    "exit/finished": Rule(
+        "an agent's exit with code 0",
+        "the program makes its own values, or declares `single_decree`. An agent that only votes may end at most 3 s "
+        "before the last instance is decided",
+        is_routine=True,
     ),
     UNCONFIRMED_EXIT: Rule(
         "an exit or a panic",
-        "`exit/io-error`, `exit/dependency`, `exit/clean` or `exit/failed-start` may apply, but neither the record nor "
-        "the process's last lines show the cause. The whole campaign is then inconclusive",
+        "`exit/io-error`, `exit/damaged-disk`, `exit/dependency` or `exit/failed-start` may apply, but neither the record "
+        "nor the process's last lines show the cause. Or a forked process has ended that may be an agent, but has "
+        "printed no step. The whole campaign is then inconclusive",
         is_inconclusive=True,
         is_warning=True,
         is_suspicious=True,
@@ -92,12 +98,19 @@ RULES = {
     ),
     "exit/on-request": Rule(
         "an exit with an error code, or none within the grace period",
-        "`terminate` or `upgrade` had asked the node to stop, and it did not die of a programming error, "
-        "or of a signal such as SIGABRT",
+        "`terminate` or `upgrade` had asked the node to stop, and it did not die of a signal such as SIGABRT, "
+        "or of an uncaught error that `error/at-shutdown` does not list",
     ),
     "error/at-shutdown": Rule(
-        "a panic",
-        "the harness was stopping the nodes after the test, and the panic's message names a lost connection",
+        "a panic or an uncaught error",
+        "the harness was stopping the node, and the error is a lost connection, an interrupt, "
+        "or the use of a file, queue or event loop that was closed",
+    ),
+    "error/lost-connection": Rule(
+        "a connection error or timeout that ends a thread, a task or a child process, but not the program",
+        "a fault has cut off, delayed or killed a peer, a client may have hung up, or the nodes were still starting. "
+        "If the program has raised the error itself, a fault that ends connections must be at most `recovery_s` old, "
+        "or the error must end only the handler of one connection",
     ),
     "error/unreachable-disk-error": Rule(
         "an `unreachable` assertion",

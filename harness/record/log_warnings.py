@@ -17,9 +17,8 @@ Kind = Literal["exception", "error", "network"]
 """
 MAX_WARNINGS = 200
 MAX_WITHOUT_FAULTS = 2000
-JAVA_BUGS = "(NullPointer|IndexOutOfBounds|ConcurrentModification|ClassCast)Exception|StackOverflowError"
 _PROGRAMMING_ERROR = re.compile(
-    rf"{JAVA_BUGS}"
+    r"(NullPointer|IndexOutOfBounds|ConcurrentModification|ClassCast)Exception|StackOverflowError"
     r"|\b(Attribute|Index|Name|Type|UnboundLocal)Error\b"  # Python
     r"|\bruntime error: "  # Go
 )

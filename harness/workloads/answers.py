@@ -8,7 +8,7 @@ MAX_DIGITS = 1000
 
 
 class UnreadableAnswer(Exception):
-    """An answer has the wrong type. Its operation is recorded with an unknown outcome, and the run cannot pass."""
+    """An answer is ambiguous or has the wrong type. Its operation gets an unknown outcome, and the run cannot pass."""
 
 
 def is_unreadable(error: str | None) -> bool:
@@ -20,6 +20,16 @@ def wrong_type(what: str, expected: str, found: Any) -> UnreadableAnswer:
     return UnreadableAnswer(
         f"{what} must be {expected}, but the client returned {found!r:.60} ({type(found).__name__})"
     )
+
+
+def unless_false(method: str, answer: Any) -> Any:
+    """The answer of a method for which False has no meaning: the call may or may not have taken effect."""
+    if answer is False:
+        raise UnreadableAnswer(
+            f"the client's {method} returned False, which does not say whether it took effect; "
+            "raise Refused if it did not"
+        )
+    return answer
 
 
 def as_integer(value: Any, what: str) -> int:
@@ -50,9 +60,9 @@ def as_rows(value: Any, what: str, *columns: str) -> list[Any]:
 
 
 def as_swap(answer: Any) -> Any:
-    """The answer of a compare-and-set. Refuses answers that would wrongly count as true, such as "false"."""
+    """The answer of a compare-and-set. Refuses those that could mean either, such as "false" and None."""
     applied = answer[0] if isinstance(answer, list | tuple) and answer else answer
-    if isinstance(applied, list | dict) or applied in ("false", "False", "0"):
+    if isinstance(applied, list | dict | None) or applied in ("false", "False", "0"):
         raise wrong_type("the result of cas", "True, False or (False, value found)", answer)
     return applied if answer == [applied] else answer
 

@@ -2,7 +2,7 @@
 
 from typing import Any, ClassVar
 
-from harness.workloads.answers import as_integer
+from harness.workloads.answers import as_integer, unless_false
 from harness.workloads.workload import Request, ResumableWorkload
 
 KEY = "counter"
@@ -36,7 +36,7 @@ class Counting(ResumableWorkload):
 
     def convert(self, request: Request, answer: Any) -> Any:
         if request.f != "count":
-            return answer
+            return unless_false(request.f, answer)
         return 0 if answer is None else as_integer(answer, "the result of count")
 
     def answered(self, client: int, request: Request, answer: Any) -> None:

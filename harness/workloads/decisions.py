@@ -4,7 +4,7 @@ from typing import Any, ClassVar
 
 from msgspec.structs import replace
 
-from harness.workloads.answers import as_swap
+from harness.workloads.answers import as_swap, unless_false
 from harness.workloads.workload import Request, Workload
 
 OPEN_INSTANCES = 3
@@ -42,7 +42,7 @@ class Decisions(Workload):
         return replace(request, key=key)
 
     def convert(self, request: Request, answer: Any) -> Any:
-        return as_swap(answer) if request.f == "cas" else answer
+        return as_swap(answer) if request.f == "cas" else unless_false(request.f, answer)
 
     def answered(self, client: int, request: Request, answer: Any) -> None:
         if request.f == "cas":

@@ -5,6 +5,7 @@ There are no final requests: they would come from new clients, and only the hold
 
 from typing import Any
 
+from harness.workloads.answers import unless_false
 from harness.workloads.workload import Request, Workload
 
 KEY = "lock"
@@ -29,6 +30,9 @@ class Locking(Workload):
 
     def can_move(self, client: int) -> bool:
         return client not in self._holds
+
+    def convert(self, request: Request, answer: Any) -> Any:
+        return unless_false(request.f, answer)
 
     def answered(self, client: int, request: Request, answer: Any) -> None:
         if request.f == "acquire":

@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from harness.workloads.answers import unless_false
 from harness.workloads.workload import Request, ResumableWorkload
 
 KEY = "queue"
@@ -38,6 +39,9 @@ class Queueing(ResumableWorkload):
         if self.draw() < share:
             return Request("enqueue", self.key, (self.unique(),))
         return Request("dequeue", self.key)
+
+    def convert(self, request: Request, answer: Any) -> Any:
+        return unless_false(request.f, answer)
 
     def can_probe(self) -> bool:
         return True

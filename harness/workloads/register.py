@@ -9,7 +9,7 @@ from typing import Any, ClassVar, NamedTuple
 
 from msgspec.structs import replace
 
-from harness.workloads.answers import as_swap
+from harness.workloads.answers import as_swap, unless_false
 from harness.workloads.workload import Request, ResumableWorkload
 
 KEYS = ("r0", "r1", "r2", "r3", "r4")
@@ -214,7 +214,7 @@ class Registers(ResumableWorkload):
         return replace(request, key=key)
 
     def convert(self, request: Request, answer: Any) -> Any:
-        return as_swap(answer) if request.f == "cas" else answer
+        return as_swap(answer) if request.f == "cas" else unless_false(request.f, answer)
 
     def recall(self, function: str, key: str, value: Any) -> Request:
         self._writes_left.setdefault(key, 0)

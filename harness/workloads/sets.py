@@ -2,7 +2,7 @@
 
 from typing import Any, ClassVar
 
-from harness.workloads.answers import as_list
+from harness.workloads.answers import as_list, unless_false
 from harness.workloads.workload import Request, ResumableWorkload
 
 KEY = "set"
@@ -34,7 +34,7 @@ class Sets(ResumableWorkload):
         return [Request("members", KEY, recorded="read")]
 
     def convert(self, request: Request, answer: Any) -> Any:
-        return as_list(answer, "the result of members") if request.f == "members" else answer
+        return as_list(answer, "the result of members") if request.f == "members" else unless_false(request.f, answer)
 
     def answered(self, client: int, request: Request, answer: Any) -> None:
         if request.f == "add":

@@ -4,7 +4,9 @@ Only the logs, digests, assertions, crashes and recovery are checked.
 """
 
 from functools import cached_property
+from typing import Any
 
+from harness.workloads.answers import unless_false
 from harness.workloads.register import KEYS
 from harness.workloads.workload import Request, ResumableWorkload
 
@@ -18,6 +20,9 @@ class WriteOnly(ResumableWorkload):
 
     def next(self, client: int) -> Request:
         return Request("write", self.choose(*KEYS), (self.unique(),))
+
+    def convert(self, request: Request, answer: Any) -> Any:
+        return unless_false(request.f, answer)
 
     def last(self, client: int) -> list[Request]:
         """One write to each node, which shows that the node is back."""

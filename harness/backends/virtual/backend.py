@@ -34,7 +34,7 @@ from harness.backends.virtual.crash_images import DiskImage, Situation
 from harness.backends.virtual.device_faults import NO_SUCH_FAULT, DeviceFaults, unsupported_kinds
 from harness.backends.virtual.fingerprint import file_hashes
 from harness.backends.virtual.inspection import INSPECTION, Frozen, describe_frozen
-from harness.backends.virtual.messages import BOOT_NS, FOLDERS, PROCESS_ENDED, SCRATCH, Ended, Request, Setup
+from harness.backends.virtual.messages import BOOT_NS, FOLDERS, PROCESS_ENDED, SCRATCH, Ended, Reply, Request, Setup
 from harness.backends.virtual.nodes import MachineControl, SavedNode
 from harness.backends.virtual.preparer import Preparer
 from harness.backends.virtual.process_faults import ProcessFaults
@@ -293,15 +293,20 @@ class VirtualBackend:
         for node, event in reply.logged:
             if self._logged_leader.observe(node, self._controls[node].incarnations, event):
                 self._has_new_logged_leader = True
+        self._note_ends(reply)
+        return reply.result
+
+    def _note_ends(self, reply: Reply) -> None:
         for accident in reply.accidents:
             self._controls[accident.node].on_accident(accident, self.note)
+        for child in reply.ended_children:
+            self._controls[child.node].on_child_end(child, reply.now_ns, self.note)
         for ended in reply.ended:
             if ended.node == CLIENTS:
                 self._traced_clients.on_process_end(ended)
             else:
                 self._note_loop(ended)
                 self._controls[ended.node].on_process_end(ended, self.note)
-        return reply.result
 
     def _note_loop(self, ended: Ended) -> None:
         """Raises LimitReached if the loop may be a long computation."""

@@ -166,6 +166,18 @@ class Accident(NamedTuple):
     signal: int
 
 
+class ChildEnded(NamedTuple):
+    """A forked process of a node has ended by itself, and its program lives on."""
+
+    node: int
+    program: str
+    pid: int
+    code: int
+    began_ns: int
+    ended_ns: int
+    has_received: bool
+
+
 class Reply(NamedTuple):
     """The answer to a ``Request``, with all that happened while the tracer carried it out."""
 
@@ -178,6 +190,7 @@ class Reply(NamedTuple):
     """The node and name of each of the system's ``log_events``, even if no trigger waits for it."""
     accidents: tuple[Accident, ...] = ()
     steps: tuple[PrintedStep, ...] = ()
+    ended_children: tuple[ChildEnded, ...] = ()
 
 
 # -- errors with which the tracer ends a run

@@ -17,11 +17,11 @@ from harness.backends.exits import BUG_LINES, EXIT_OUTPUT_LINES, exit_evidence
 from harness.backends.restored_files import which
 from harness.backends.virtual.kernel import x86_64
 from harness.backends.virtual.kernel.limits import limit_message
-from harness.backends.virtual.messages import FOLDERS, Accident, DiskSetting, Ended, Program
+from harness.backends.virtual.messages import FOLDERS, Accident, ChildEnded, DiskSetting, Ended, Program
 from harness.backends.virtual.prepared.contents import Entry
 from harness.backends.virtual.preparer import Preparer
 from harness.backends.virtual.tracer_handle import USE_BOXES
-from harness.checkers.blackbox.facts import SIGNAL_NOTE
+from harness.checkers.blackbox.facts import CHILD_EXIT_NOTE, SIGNAL_NOTE
 from harness.checkers.blackbox.runtime_errors import reason
 from harness.record import assertions
 from harness.record.contacts import CONTACTS
@@ -285,6 +285,13 @@ class MachineControl:
     def on_accident(self, accident: Accident, note: Note) -> None:
         said = "\n".join(self._last_lines(accident.program, EXIT_OUTPUT_LINES))
         note(SIGNAL_NOTE, (source_name(self.name, accident.program),), {"signal": accident.signal, "said": said})
+
+    def on_child_end(self, child: ChildEnded, now_ns: int, note: Note) -> None:
+        if self.is_job or self.programs[child.program].expected_to_die:
+            return
+        evidence: Evidence = {"pid": child.pid, "code": child.code, "has_received": child.has_received}
+        times = {"ago_ns": now_ns - child.ended_ns, "lived_ns": child.ended_ns - child.began_ns}
+        note(CHILD_EXIT_NOTE, (source_name(self.name, child.program),), evidence | times)
 
     def _last_lines(self, program: str, count: int) -> list[str]:
         log = f"{source_name(self.name, program)}.{self.programs[program].starts}.log"

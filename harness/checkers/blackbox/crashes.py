@@ -1,16 +1,17 @@
 """Crashes: no node reports a bug in its output, exits on its own or fails to restart.
 
-``excused_exits.py`` has the exceptions, and each use of one is recorded. A process's exits are examined in this order.
-Those after which it may stay down are excused. If it never came up again, that is a ``_failed_restart``. Otherwise its
-first exit without an excuse is reported. Trusted programs are left to ``dependencies.py``.
+``excused_exits.py`` and ``excused_errors.py`` have the exceptions, and each use of one is recorded. A process's exits are
+examined in this order. Those after which it may stay down are excused. If it never came up again, that is a
+``_failed_restart``. Otherwise its first exit without an excuse is reported. Trusted programs are left to ``dependencies.py``.
 
 Rules
 -----
 * crash/panic: no node prints a panic, a fatal runtime error,
-  or an uncaught programming error that ends a thread or task.
+  or an uncaught error of any class that ends a thread, a task or a child process.
 * crash/assertion: no node prints a failed assertion.
 * crash/sanitizer: no node prints a report of a sanitizer or race detector.
-* crash/unprovoked: no node exits without an excuse, or dies of a signal that the harness did not send.
+* crash/unprovoked: no node or agent exits without an excuse, even with code 0,
+  or dies of a signal that the harness did not send.
 * crash/cannot-restart: a node that was killed or lost power starts again, on the files that it then has.
 * crash/endless-loop: in virtual time, no node spins for good, or makes 250,000 system calls while time stands
   still. A computation of 5 s without a system call makes the run inconclusive.
@@ -18,19 +19,23 @@ Rules
 
 import math
 import signal
-from collections.abc import Iterator
-from itertools import takewhile
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from itertools import chain, takewhile
 
 from msgspec.structs import replace
 
 from harness.abridging import abridged
 from harness.checkers.blackbox import not_formed, runtime_errors
+from harness.checkers.blackbox.child_exits import child_exits, fatal_error
+from harness.checkers.blackbox.excused_errors import rule_for_error
 from harness.checkers.blackbox.excused_exits import (
     CLEAN_CODES,
     CRASH_CODES,
     Stop,
     fatal_signal,
     forbidding_policy,
+    has_unrelated_error,
     is_expected,
     may_have_read_request,
     rule_for_exit,
@@ -49,9 +54,11 @@ from harness.checkers.blackbox.facts import (
     trusted,
 )
 from harness.checkers.blackbox.last_words import ROUNDING_NS, last_words
+from harness.checkers.blackbox.runtime_errors import Report
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.checkers.recording import Exit, Recording
+from harness.findings import error_classes, uncaught_errors
 from harness.findings.crash_output import QUOTED_CHARACTERS, CrashOutput
 from harness.findings.symptoms import LAST_ERROR
 from harness.record.excuses import UNCONFIRMED_EXIT, Excuse, notable, voiding
@@ -78,12 +85,15 @@ def _on_record_clock(case: Case, since_load_ns: int) -> int:
     return case.started_ns + since_load_ns
 
 
-def check(case: Case) -> CheckResult:
-    """Report the bugs in the logs, and at most one exit for each process. ``Exit.node`` is NODE or NODE.PROCESS."""
+def check(case: Case, of_agents: Sequence[Violation | Excuse] = ()) -> CheckResult:
+    """Report the bugs in the logs, and at most one exit for each process. ``Exit.node`` is NODE or NODE.PROCESS.
+
+    ``of_agents``: the findings about the exits that only a system's declarations can explain.
+    """
     run = Recording(case)
     reported, excused_reports = _reports(case, run)
     violations = _endless_loop(case, run)
-    excused: list[Excuse] = []
+    excused = [finding for finding in of_agents if isinstance(finding, Excuse)]
     for node in dict.fromkeys(ended.node for ended in run.exits):
         exits = [ended for ended in run.exits if ended.node == node and _counts(case, ended)]
         violation, excuses = _check_exits(case, run, exits, reported)
@@ -94,13 +104,16 @@ def check(case: Case) -> CheckResult:
         if ended.node in trusted(case):
             continue
         if _is_unreported_crash(case, ended, reported):
-            text = f"{ended.node} {_describe_exit(case, ended)} while it shut down, by {instant(ended.time_ns)}"
+            text = f"{ended.node} {describe_exit(case, ended)} while it shut down, by {instant(ended.time_ns)}"
             violations.append(run.violation(text, ended, rule="crash/unprovoked", anomaly="Crash"))
         elif ended.code not in CLEAN_CODES:
-            what = "had to be killed" if ended.code is None else _describe_exit(case, ended)
+            what = "had to be killed" if ended.code is None else describe_exit(case, ended)
             excused.append(notable("exit/on-request", f"{ended.node} {what} by {instant(ended.time_ns)}", symptom=what))
     violations += _hidden_crashes(case, run, [*reported, *violations])
-    excused += [excuse for stop, excuse in excused_reports if not _ends_in_exit(case, run, stop)]
+    failed = {violation.agents for violation in (*reported, *violations)}
+    of_others = [finding for finding in of_agents if isinstance(finding, Violation) and finding.agents not in failed]
+    violations += _earliest_per_rule_and_node(of_others)
+    excused += [excuse for stop, excuse in excused_reports.items() if not _ends_in_exit(case, run, stop)]
     violations = sorted([*_earliest_per_rule_and_node(reported), *violations], key=lambda violation: violation.time_ns)
     summary = "no panic, failed assertion or crash"
     if excused:
@@ -143,11 +156,11 @@ def _check_exits(
             continue
         rule = rule_for_exit(case, _stop(case, ended))
         if not rule:
-            text = f"{ended.node} {_describe_exit(case, ended)} at {instant(ended.time_ns)}"
+            text = f"{ended.node} {describe_exit(case, ended)} at {instant(ended.time_ns)}"
             if policy := forbidding_policy(case, _stop(case, ended)):
                 text = f"the restart policy {policy!r} leaves a process down after a fault of its dependency: {text}"
             crash = run.violation(text, ended, rule="crash/unprovoked", anomaly="Crash")
-            return _with_reason(crash, case, ended), excuses
+            return with_reason(crash, case, ended), excuses
         if rule == "exit/failed-start" and was_cured_by_fault(case, _stop(case, ended)):
             return _cannot_restart(case, run, [ended]), excuses
         if rule == "exit/failed-start" and _is_doubtful_start(case, _stop(case, ended)):
@@ -157,7 +170,7 @@ def _check_exits(
 
 
 def _is_doubtful_start(case: Case, stop: Stop) -> bool:
-    return may_have_read_request(case, stop) or not was_hindered(case, stop)
+    return may_have_read_request(case, stop) or not was_hindered(case, stop) or has_unrelated_error(case, stop)
 
 
 def _hidden_crashes(case: Case, run: Recording, found: list[Violation]) -> Iterator[Violation]:
@@ -173,8 +186,8 @@ def _hidden_crashes(case: Case, run: Recording, found: list[Violation]) -> Itera
         if any(is_expected(case, Stop(ended.node, row.time_ns, text)) for text in texts):
             continue
         failed_nodes.add(node)
-        text = f"a process of {ended.node} {_describe_exit(case, ended)} at {instant(ended.time_ns)}"
-        yield _with_reason(run.violation(text, ended, rule="crash/unprovoked", anomaly="Crash"), case, ended)
+        text = f"a process of {ended.node} {describe_exit(case, ended)} at {instant(ended.time_ns)}"
+        yield with_reason(run.violation(text, ended, rule="crash/unprovoked", anomaly="Crash"), case, ended)
 
 
 def requested_exits(case: Case) -> Iterator[Exit]:
@@ -207,7 +220,9 @@ def last_output(case: Case, name: str, time_ns: int, since_ns: float = -math.inf
 
 def _is_unreported_crash(case: Case, ended: Exit, reported: list[Violation]) -> bool:
     is_reported = any(ended.node in report.agents for report in reported)
-    has_crashed = ended.code in CRASH_CODES or runtime_errors.is_programming_error(ended.output)
+    error = uncaught_errors.at_end(last_words(case, ended.node, ended.time_ns, ended.output))
+    has_error = runtime_errors.is_programming_error(ended.output) or (error and not error.may_follow_shutdown)
+    has_crashed = ended.code in CRASH_CODES or bool(has_error)
     return has_crashed and not is_reported and not rule_for_stop(case, _stop(case, ended))
 
 
@@ -216,8 +231,8 @@ def _stop(case: Case, ended: Exit) -> Stop:
 
 
 def _excuse(rule: str, case: Case, ended: Exit) -> Excuse:
-    text = f"{ended.node} {_describe_exit(case, ended)} at {instant(ended.time_ns)}"
-    symptom = _describe_exit(case, ended)
+    text = f"{ended.node} {describe_exit(case, ended)} at {instant(ended.time_ns)}"
+    symptom = describe_exit(case, ended)
     if quote := _reason(case, ended):
         output = CrashOutput.find(case.logs, [node_of(ended.node)], quote, ended.time_ns)
         if output and output.has_last_words(ended.time_ns):  # a routine line would make each exit look distinct
@@ -243,24 +258,53 @@ def _ends_in_exit(case: Case, run: Recording, panic: Stop) -> bool:
     return any(abs(exit_ns - panic.time_ns) < SAME_CRASH_NS for exit_ns in exits_ns)
 
 
-def _reports(case: Case, run: Recording) -> tuple[list[Violation], list[tuple[Stop, Excuse]]]:
+def _reports(case: Case, run: Recording) -> tuple[list[Violation], dict[Stop, Excuse]]:
     """The first report of a bug without an excuse in each log file, and the excused reports before it."""
     violations = []
-    excused = []
+    excused: dict[Stop, Excuse] = {}
+    of_children = _errors_of_children(case)
     for file in tested_logs(case):
-        for kind, lines in runtime_errors.reports(file):
-            line = lines[0]
-            text = " ".join(line.text.strip() for line in lines)
+        for report in chain(runtime_errors.reports(file), of_children.get((file.source, file.incarnation), ())):
+            line = report.lines[0]
+            text = " ".join(line.text.strip() for line in report.lines)
             message = f"{line.source} printed `{abridged(text, QUOTED_CHARACTERS)}` at {instant(line.time_ns)}"
             stop = Stop(line.source, _printed_ns(case, run, line), text)
-            rule = rule_for_stop(case, stop)
-            if kind == runtime_errors.SANITIZER and rule != "exit/expected":
-                rule = ""
-            if not rule:
-                violations.append(run.violation(message, *lines, rule=f"crash/{kind}", anomaly=ANOMALIES[kind]))
-                break  # what follows is usually part of the same report
-            excused.append((stop, _notable(rule, message, masked(text))))
+            if _is_left_to_exit(case, run, report, stop) or stop in excused:
+                continue
+            if rule := _rule_for_report(case, report, stop):
+                excused[stop] = _notable(rule, message, masked(text))
+                continue
+            anomaly = ANOMALIES[report.kind]
+            violations.append(run.violation(message, *report.lines, rule=f"crash/{report.kind}", anomaly=anomaly))
+            break  # what follows is usually part of the same report
     return violations, excused
+
+
+def _errors_of_children(case: Case) -> dict[tuple[str, int], list[Report]]:
+    """Source and incarnation -> the errors of which forked processes have died after the start."""
+    reports = defaultdict(list)
+    for child in child_exits(case):
+        has_started = _on_record_clock(case, child.ended_ns) > ready_ns(case)
+        if has_started and (found := fatal_error(case, child)):
+            line, error = found
+            reports[line.source, line.incarnation].append(runtime_errors.report_of(line, error))
+    return reports
+
+
+def _is_left_to_exit(case: Case, run: Recording, report: Report, stop: Stop) -> bool:
+    """If the whole program ends with an uncaught error, the rules for exits apply, which know about failed starts."""
+    error = report.error
+    if error is None or (error_classes.is_accident(error.text) and not error.ends_process):
+        return False
+    exits = (ended for ended in run.exits if ended.node == stop.process and ended.code not in CLEAN_CODES)
+    return any(0 <= _on_record_clock(case, ended.time_ns) - stop.time_ns < SAME_CRASH_NS for ended in exits)
+
+
+def _rule_for_report(case: Case, report: Report, stop: Stop) -> str:
+    if report.error is not None:
+        return rule_for_error(case, stop, report.error)
+    rule = rule_for_stop(case, stop)
+    return "" if report.kind == runtime_errors.SANITIZER and rule != "exit/expected" else rule
 
 
 def _printed_ns(case: Case, run: Recording, line: LogLine) -> int:
@@ -329,9 +373,9 @@ def _cannot_restart(case: Case, run: Recording, failed: list[Exit]) -> Violation
     cause = [fault for fault in crashes if fault.start_ns <= first.time_ns][-1:]
     times = "" if len(failed) == 1 else f" ({len(failed)} attempts)"
     when = f"while starting at {instant(first.time_ns)}{times}"
-    text = f"{first.node} {_describe_exit(case, first)} {when}"
+    text = f"{first.node} {describe_exit(case, first)} {when}"
     violation = run.violation(text, *cause, first, rule="crash/cannot-restart", anomaly="Failed restart")
-    return _with_reason(violation, case, first)
+    return with_reason(violation, case, first)
 
 
 def _is_already_reported(case: Case, ended: Exit, reported: list[Violation]) -> bool:
@@ -341,7 +385,7 @@ def _is_already_reported(case: Case, ended: Exit, reported: list[Violation]) -> 
     return any(node in report.agents and abs(exit_ns - report.time_ns) < SAME_CRASH_NS for report in reported)
 
 
-def _describe_exit(case: Case, ended: Exit) -> str:
+def describe_exit(case: Case, ended: Exit) -> str:
     number = fatal_signal(case, _stop(case, ended))
     cause = f" on {signal.Signals(number).name}" if number and ended.code != -number else ""
     if ended.code is not None and -ended.code in set(signal.Signals):
@@ -355,7 +399,7 @@ def _reason(case: Case, ended: Exit) -> str:
     return abridged(runtime_errors.reason(lines), QUOTED_CHARACTERS)
 
 
-def _with_reason(violation: Violation, case: Case, ended: Exit) -> Violation:
+def with_reason(violation: Violation, case: Case, ended: Exit) -> Violation:
     quote = _reason(case, ended)
     if not quote:
         return violation

@@ -34,7 +34,7 @@ from harness.checkers.blackbox.facts import (
 from harness.checkers.blackbox.last_words import ROUNDING_NS, last_words, without_routine
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
-from harness.findings import python_tracebacks
+from harness.findings import python_tracebacks, uncaught_errors
 from harness.record.contacts import CONTACTS, Contacts
 from harness.record.excuses import UNCONFIRMED_EXIT
 from harness.record.log_lines import LogLine
@@ -102,14 +102,22 @@ def rule_for_stop(case: Case, stop: Stop) -> str:
         return "exit/child-killed"
     if stop.time_ns > shutdown_ns(case, default=math.inf) and _LOST_CONNECTION.search(stop.output):
         return "error/at-shutdown"
-    return _if_reached(case, stop, "exit/dependency", _has_lost_dependency(case, stop))
+    if rule := _rule_for_dependency(case, stop):
+        return rule
+    # The damage may be the reason, in words that are not known here.
+    return UNCONFIRMED_EXIT if _may_stop_for_damage(case, stop) else ""
 
 
-def _if_reached(case: Case, stop: Stop, rule: str, reach: Reach) -> str:
+def _may_stop_for_damage(case: Case, stop: Stop) -> bool:
+    return stop.code not in CLEAN_CODES and damaged_disks.lasting_damage(case, stop.process, stop.time_ns) is not None
+
+
+def _rule_for_dependency(case: Case, stop: Stop) -> str:
     """If no connections were recorded, only the process itself can say that it has lost one."""
-    if reach is Reach.UNKNOWN:
-        return rule if _LOST_CONNECTION.search(_reason(case, stop)) else UNCONFIRMED_EXIT
-    return rule if reach is Reach.YES else ""
+    reach = _has_lost_dependency(case, stop)
+    if reach is Reach.UNKNOWN and not _LOST_CONNECTION.search(_reason(case, stop)):
+        return UNCONFIRMED_EXIT
+    return "exit/dependency" if reach else ""
 
 
 def _rule_for_io_error(case: Case, stop: Stop) -> str:
@@ -219,8 +227,8 @@ def rule_for_exit(case: Case, stop: Stop) -> str:
     """The rule that lets the process exit provided that it starts again, or "" if there is none."""
     if fatal_signal(case, stop) or forbidding_policy(case, stop):
         return ""
-    if stop.code in CLEAN_CODES and (reach := _is_provoked(case, stop)):
-        return _if_reached(case, stop, "exit/clean", reach)
+    if stop.code in CLEAN_CODES:
+        return "exit/clean" if was_told_to_leave(case, stop) else ""
     was_signalled = stop.code is not None and (stop.code < 0 or stop.code in CRASH_CODES)
     if not was_signalled and not _is_accident(case, stop) and _gave_up_starting(case, stop):
         return "exit/failed-start"
@@ -293,18 +301,16 @@ def _own_text(output: str) -> str:
     return "\n".join([*frames, *lines[len(earlier) :]])
 
 
-def _is_provoked(case: Case, stop: Stop) -> Reach:
-    """Whether an operator action or a recent fault may have given the node a reason to shut down."""
+def was_told_to_leave(case: Case, stop: Stop) -> bool:
+    """Whether an operator action may have asked the node to shut down."""
     passed = [row for row in verifications(case) if row.evidence["outcome"] == PASSED and row.time_ns < stop.time_ns]
     if passed and node_of(stop.process) in passed[-1].evidence.get("removed", ()):
-        return Reach.YES
+        return True
     verified_ns = passed[-1].time_ns if passed else 0
     recently_ns = stop.time_ns - case.plan.settle_ns
     # An action may take effect slowly, so it counts until both have gone by: a verification and the recovery time.
     candidates = _faults_between(case, min(verified_ns, recently_ns), stop.time_ns)
-    if any(row.kind == "action" and hits(row, stop.process) for row in candidates):
-        return Reach.YES
-    return _exposure(case, stop).to_any(_faults_between(case, max(verified_ns, recently_ns), stop.time_ns))
+    return any(row.kind == "action" and hits(row, stop.process) for row in candidates)
 
 
 def _faults_between(case: Case, since_ns: int, until_ns: int) -> list[FaultEvent]:
@@ -365,6 +371,12 @@ def was_hindered(case: Case, stop: Stop) -> bool:
     if _exposure(case, stop).to_any([row for row in faults if _may_hinder_start(row, stop)]):
         return True
     return _BLAMES_SURROUNDINGS.search(_message(case, stop)) is not None
+
+
+def has_unrelated_error(case: Case, stop: Stop) -> bool:
+    """Whether it has died of an uncaught error that names no obstacle, so that a fault may be a coincidence."""
+    error = uncaught_errors.at_end(_last_words(case, stop))
+    return error is not None and not error.lost_connection and not _BLAMES_SURROUNDINGS.search(error.text)
 
 
 def _may_hinder_start(begin: FaultEvent, stop: Stop) -> bool:

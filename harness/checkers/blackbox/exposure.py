@@ -60,7 +60,7 @@ class Exposure:
 
     def _to(self, begin: FaultEvent) -> Reach:
         ends = [row for row in self._case.faults if row.fault == begin.fault and row.edge == "end"]
-        if begin.kind in AFFECTS_ONLY_CLIENTS or not _may_have_effect(begin, ends):
+        if begin.kind in AFFECTS_ONLY_CLIENTS or not may_have_effect(begin, ends):
             return Reach.NO
         fault = _Fault(begin, max((row.time_ns for row in ends), default=math.inf))
         if self._acts_within_node(fault) and not self._has_got_over(fault):
@@ -129,7 +129,7 @@ class Exposure:
         return any(one.received_ns > since_ns + RECOVERED_NS for one in connections)
 
 
-def _may_have_effect(begin: FaultEvent, ends: list[FaultEvent]) -> bool:
+def may_have_effect(begin: FaultEvent, ends: list[FaultEvent]) -> bool:
     """Most effects are counted only at the end. A node that was down already is kept down."""
     evidence = joint_evidence([begin, *ends])
     if not ends or NOT_OBSERVED in evidence or has_trait(begin.kind, Trait.RESTARTS):

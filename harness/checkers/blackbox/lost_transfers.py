@@ -5,7 +5,7 @@ of the *uncertain* ones: those with an unknown outcome, and those that the first
 dozen uncertain transfers can explain anything, so shorter periods are checked too (``bank_periods.py``).
 """
 
-import re
+from bisect import bisect
 from collections import Counter
 from collections.abc import Sequence
 from itertools import chain, takewhile
@@ -20,13 +20,15 @@ from harness.checkers.linearizability.history import freeze
 from harness.checkers.linearizability.models.bank import balances
 from harness.checkers.recording import Recording
 from harness.record.results import Coverage, Violation
+from harness.text.masking import masked
 from nemesis.faults import Trait, kinds_with
 
 UNIT = "acknowledged transfers"
 STANDSTILL = 20
 """Unknown outcomes do not cancel this many transfers by chance, with as many reads among them."""
 LOSES_PACKETS = kinds_with(Trait.LOSES_PACKETS | Trait.CUTS_OFF_CLIENTS)
-_NO_FUNDS = re.compile(r"fund|balance|overdra|insufficient|negative|enough|money|constraint", re.IGNORECASE)
+MIN_DECLINED = 5
+"""So many refusals of transfers without funds show that the bank reports them."""
 Balances = dict[str, Any]
 
 
@@ -70,7 +72,7 @@ def find_lost(
     if finding is None:
         return [], _coverage(periods, total)
     if _may_skip_silently(calls, reads, attempts):
-        advice = "if the bank skips a transfer for lack of funds, return False or raise Refused('no funds')"
+        advice = "if the bank skips a transfer for lack of funds, let the client return False"
         return [], Coverage(0, total, UNIT, why=f"{finding.text}; {advice}")
     if finding.is_doubtful:
         doubt = "either a transfer was lost, or older ones with an unknown outcome took effect many seconds late"
@@ -218,9 +220,8 @@ def _may_skip_silently(calls: Sequence[Call], reads: list[Read], transfers: list
 
     That is plausible only if it never reported a lack of funds, never showed an overdraft, and could have run out.
     """
-    for call in calls:
-        if call.f == "transfer" and (call.result is False or _NO_FUNDS.search(call.error or "")):
-            return False
+    if any(call.f == "transfer" and call.result is False for call in calls) or _refuses_overdrafts(calls, reads):
+        return False
     lowest = min(min(read.held.values()) for read in reads)
     largest_amount = max((transfer.value[2] for transfer in transfers), default=0)
     allows_overdrafts = lowest < 0
@@ -242,3 +243,32 @@ def _may_skip_silently(calls: Sequence[Call], reads: list[Read], transfers: list
         if held[account] < 0:
             return True
     return False
+
+
+def _refuses_overdrafts(calls: Sequence[Call], reads: list[Read]) -> bool:
+    """Whether the history shows that one of the client's refusals means a lack of funds, whatever it says.
+
+    Most transfers that lacked funds by the latest read must have got that refusal, and most that got it must have
+    lacked funds. A refusal during an outage hits all transfers alike.
+    """
+    reads = sorted(reads, key=lambda read: read.call.call_ns)
+    starts_ns = [read.call.call_ns for read in reads]
+    refused: Counter[str] = Counter()
+    refused_without_funds: Counter[str] = Counter()
+    acknowledged_without_funds = 0
+    for call in calls:
+        if call.f != "transfer" or call.type == "info":
+            continue
+        source, _, amount = call.value
+        latest = reads[max(0, bisect(starts_ns, call.call_ns) - 1)]
+        lacks_funds = latest.held.get(str(source), 0) < amount
+        if call.type == "ok":
+            acknowledged_without_funds += lacks_funds
+        else:
+            error = masked(call.error or "")
+            refused[error] += 1
+            refused_without_funds[error] += lacks_funds
+    return any(
+        count >= MIN_DECLINED and count > acknowledged_without_funds and 2 * count > refused[error]
+        for error, count in refused_without_funds.items()
+    )

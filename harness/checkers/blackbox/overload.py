@@ -4,19 +4,17 @@ Clients see a swamped server and a hung one alike, as timeouts. They differ in w
 needed. A system that was quick and then stopped shows neither.
 """
 
-import re
 from collections import Counter
 from itertools import pairwise
 
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
-from harness.record.rows import TIMED_OUT
+from harness.record.rows import NO_CONNECTION, TIMED_OUT
 from harness.text.times import instant
 
 ADVICE = "lower --rate or --clients, or raise operation_timeout_s in the system file"
 LAST_SUCCESSES = 3
 TOLERANCE = 0.9
-_TIMEOUT = re.compile(r"time.?out|timed out|deadline", re.IGNORECASE)
 
 
 def overload(case: Case, outage_ns: int) -> str:
@@ -34,7 +32,10 @@ def overload(case: Case, outage_ns: int) -> str:
 
 
 def _is_timeout(call: Call) -> bool:
-    return call.type != "ok" and (call.error in (None, TIMED_OUT) or bool(_TIMEOUT.search(call.error or "")))
+    """A client may have a shorter timeout of its own, and any words for it. So every unknown outcome counts."""
+    error = call.error or TIMED_OUT
+    is_unanswered = error == TIMED_OUT or error.startswith(f"{NO_CONNECTION}: {TimeoutError.__name__}")
+    return call.type == "info" or (call.type == "fail" and is_unanswered)
 
 
 def _mostly_time_out(calls: list[Call]) -> bool:

@@ -53,7 +53,7 @@ from harness.checkers.blackbox.refusing_nodes import excuse_for_refusal
 from harness.checkers.blackbox.stuck_operations import stuck_operations
 from harness.checkers.case import Case, conclude
 from harness.checkers.outages import service_return
-from harness.record.excuses import Excuse, in_one_run
+from harness.record.excuses import UNCONFIRMED_EXIT, Excuse, in_one_run
 from harness.record.outage_causes import HOST_STALLS
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.record.rows import NO_NODE
@@ -247,7 +247,9 @@ def ended_nodes(case: Case) -> Iterable[Violation]:
         name = row.targets[0]
         bug = row.evidence.get("bug")
         printed = str(row.evidence.get("said") or "")
-        if name in seen or rule_for_stop(case, Stop(name, row.time_ns, bug or printed, row.evidence.get("code"))):
+        rule = rule_for_stop(case, Stop(name, row.time_ns, bug or printed, row.evidence.get("code")))
+        is_excused = rule and not (bug and rule == UNCONFIRMED_EXIT)
+        if name in seen or is_excused:
             continue
         if bug or row.time_ns > case.healed_ns:
             seen.add(name)

@@ -1,4 +1,4 @@
-"""How common runtimes report a bug in their output: panics, failed assertions and sanitizer reports."""
+"""How common runtimes report a bug in their output: panics, uncaught errors, failed assertions and sanitizer reports."""
 
 import re
 from collections.abc import Callable, Iterator, Sequence
@@ -7,9 +7,9 @@ from weakref import WeakSet
 
 from msgspec.structs import replace
 
-from harness.findings import python_tracebacks
+from harness.findings import error_classes, python_tracebacks, uncaught_errors
+from harness.findings.uncaught_errors import Uncaught
 from harness.record.log_lines import LogFile, LogLine
-from harness.record.log_warnings import JAVA_BUGS
 
 PANIC = "panic"
 ASSERTION = "assertion"
@@ -29,6 +29,7 @@ class Report(NamedTuple):
     kind: str
     lines: list[LogLine]
     """The line that reports the bug, and its continuation if it has one."""
+    error: Uncaught | None = None
 
 
 SIGNATURES = (
@@ -49,7 +50,6 @@ SIGNATURES = (
     Signature(PANIC, "Segmentation fault", r"(^|: line \d+: +\d+ )Segmentation fault( |$)"),
     # Go, JVM
     Signature(PANIC, "fatal error", r"^fatal error: |^# A fatal error has been detected by the Java Runtime"),
-    Signature(PANIC, "Exception in thread", rf'^Exception in thread ".*" \S*({JAVA_BUGS})'),
     Signature(PANIC, "Fatal Python error", r"^Fatal Python error: "),
     Signature(PANIC, "terminate called", r"^terminate called "),  # C++
     Signature(PANIC, "Unhandled exception.", r"^Unhandled exception\. "),  # .NET
@@ -78,28 +78,29 @@ _MEMORY_CORRUPTION = re.compile(
 _ABORTING_EXCEPTION = re.compile(r"^terminate called after throwing|^Unhandled exception\. |panicked at ")
 _LOW_LEVEL = re.compile(r"""\b(INFO|DEBUG|TRACE)\b|(?i:level"?[=:] ?"?(info|debug|trace)\b)""")
 _PROGRAMMING_ERROR = re.compile(
-    rf"^panic: runtime error: |Segmentation fault|by signal:? 11\b|^Exception in thread .*({JAVA_BUGS})"
+    r"^panic: runtime error: |Segmentation fault|by signal:? 11\b"
     r"|^index out of bounds: |: index out of bounds: "  # Rust
     r"|\battempt to (\w+ with overflow|divide by zero)|has overflowed its stack"
     r"|^panic: (assignment to entry in nil map|close of \w+ channel|send on closed channel|interface conversion|sync: )"
     r"|^fatal error: (concurrent map|all goroutines are asleep|stack overflow|sync: )"  # Go
     r"|^terminate called .*std::out_of_range|^pure virtual method called"
-    r"|^Unhandled exception\. System\.(NullReference|IndexOutOfRange|InvalidCast)|^ReferenceError: "
-    rf"|{_MEMORY_CORRUPTION.pattern}"
-    rf"|^( +\| )?{python_tracebacks.PROGRAMMING_ERROR}",
+    r"|^Unhandled exception\. System\.(NullReference|IndexOutOfRange|InvalidCast)"
+    rf"|{_MEMORY_CORRUPTION.pattern}",
     re.MULTILINE,
 )
 _CAUGHT_ACCIDENT = re.compile(r"(\[signal |#  )?SIG(SEGV|FPE)(: | \(0x)")
 """How Go and the JVM name the signal of which they die. A long dump follows."""
-_PYTHON_MARKS = (*python_tracebacks.ANNOUNCEMENTS, python_tracebacks.PROCESS_ENTRY)
-_SUBSTRINGS = {*_PYTHON_MARKS, *(signature.substring for signature in SIGNATURES)}
+_SUBSTRINGS = {*uncaught_errors.MARKS, *(signature.substring for signature in SIGNATURES)}
+_OWN_LINES = 2 * REPORT_LINES
+"""The lines of one report are looked for this far from its mark, since other processes print in between."""
 _WITHOUT_REPORTS: WeakSet[LogFile] = WeakSet()
 """The checks between a run's episodes ask about the same files again and again."""
 
 
 def is_programming_error(output: str) -> bool:
     """Whether the runtime ended the program for a mistake in its code, so that it did not choose to stop."""
-    return _PROGRAMMING_ERROR.search(output) is not None
+    lines = map(python_tracebacks.without_margin, output.splitlines())
+    return _PROGRAMMING_ERROR.search(output) is not None or any(map(error_classes.is_accident, lines))
 
 
 def is_memory_corruption(output: str) -> bool:
@@ -129,11 +130,8 @@ def names_fatal_signal(lines: Sequence[str]) -> bool:
 
 
 def starts_report(line: str) -> bool:
-    """Whether a crash report may begin at this line. ``reports`` reads up to ``REPORT_LINES`` lines from there."""
-    text = python_tracebacks.without_margin(line)
-    if _has_signature(text) or python_tracebacks.PROCESS_ANNOUNCEMENT.search(text):
-        return True
-    return any(announcement in text for announcement in python_tracebacks.ANNOUNCEMENTS)
+    """Whether this line belongs to a crash report. ``reports`` reads up to ``REPORT_LINES`` lines around it."""
+    return _has_signature(python_tracebacks.without_margin(line)) or uncaught_errors.is_marked(line)
 
 
 def reports(file: LogFile) -> Iterator[Report]:
@@ -152,16 +150,30 @@ def _find_reports(file: LogFile) -> Iterator[Report]:
     printed = file.texts
     for positions, contained in file.positions_near(_SUBSTRINGS):
         patterns = [(kind, re.compile(pattern)) for kind, substring, pattern in SIGNATURES if substring in contained]
-        announcements = contained.intersection(_PYTHON_MARKS)
+        marks = contained.intersection(uncaught_errors.MARKS)
         for index in positions:
             text = python_tracebacks.without_margin(printed[index])
             kind = next((kind for kind, pattern in patterns if pattern.search(text)), None)
             if kind is not None:
                 yield Report(kind, _message_in(file, index))
-            elif any(announcement in text for announcement in announcements):
-                exception = python_tracebacks.uncaught_programming_error(printed, index)
-                if exception is not None:
-                    yield Report(PANIC, _message_in(file, exception))
+            elif any(mark in text for mark in marks) and (report := _uncaught_error_at(file, index)):
+                yield report
+
+
+def _uncaught_error_at(file: LogFile, index: int) -> Report | None:
+    """A failed assertion is left to its signature."""
+    pid = file.lines[index].pid
+    before = [line for line in file.lines[max(0, index - _OWN_LINES) : index] if line.pid == pid]
+    lines = before + [line for line in file.lines[index : index + _OWN_LINES] if line.pid == pid]
+    error = uncaught_errors.marked_at([line.text for line in lines], len(before))
+    if error is None or is_failed_assertion(error.text):
+        return None
+    return report_of(lines[error.position], error)
+
+
+def report_of(line: LogLine, error: Uncaught) -> Report:
+    """``line`` has the error's message."""
+    return Report(PANIC, [replace(line, text=python_tracebacks.without_margin(line.text))], error)
 
 
 def _message_in(file: LogFile, index: int) -> list[LogLine]:
@@ -172,13 +184,17 @@ def _message_in(file: LogFile, index: int) -> list[LogLine]:
 def reason(lines: Sequence[str]) -> str:
     """The message that most likely says why a program stopped: the last one that the most reliable pattern matches."""
     texts = list(map(python_tracebacks.without_margin, lines))
-    tests: list[Callable[[str], object]] = [_has_signature, *(pattern.search for pattern in _REASONS)]
+    tests: list[Callable[[str], object]] = [_shows_bug, *(pattern.search for pattern in _REASONS)]
     for says_why in tests:
         for index in reversed(range(len(texts))):
             if says_why(texts[index]):
                 message = texts[_message_at(texts, python_tracebacks.culprit_around(lines, index))]
                 return " ".join(line.strip() for line in message)
     return ""
+
+
+def _shows_bug(line: str) -> bool:
+    return _has_signature(line) or (line.startswith("Exception in thread") and error_classes.is_accident(line))
 
 
 def _has_signature(line: str) -> bool:

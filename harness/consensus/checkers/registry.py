@@ -19,7 +19,7 @@ from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.checkers.recorded import availability
 from harness.checkers.registry import Check, check_black_box, entries, guarded, run_all
-from harness.consensus.checkers import acknowledged, agreement, liveness, validity, votes
+from harness.consensus.checkers import acknowledged, agreement, early_exits, liveness, validity, votes
 from harness.consensus.checkers.client_values import is_plain_write
 from harness.consensus.checkers.known_quorums import first_change_of_model_ns
 from harness.consensus.checkers.pattern_errors import without_misreadings
@@ -69,7 +69,7 @@ def _check_with_clients(case: Case) -> list[CheckResult]:
     replaced = [complete_record.NAME, log_agreement.NAME]
     if any(fault.episode for fault in case.plan.faults):  # the situations count the takeovers
         replaced.append(failovers.NAME)
-    of_clients = list(check_black_box(case, without=replaced))
+    of_clients = [early_exits.added_to(case, result) for result in check_black_box(case, without=replaced)]
     if PROGRESS in declared.waived:
         of_clients = [_without_outages(case, result) for result in of_clients]
     return [*run_all(entries((complete_record,)), case), *of_log, *of_clients]
@@ -144,7 +144,7 @@ def _check_votes(case: Case) -> CheckResult:
 
 def _check_crashes(case: Case) -> CheckResult:
     """``crashes`` leaves some exits to ``recovery``, of which a ``Consensus`` needs only that rule."""
-    result = crashes.check(case)
+    result = early_exits.check(case)
     if result.violations or case.healed_ns is None:
         return result
     if ended := list(recovery.ended_nodes(case)):

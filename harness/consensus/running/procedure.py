@@ -62,7 +62,7 @@ class ConsensusProcedure:
 
     def should_record(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
         if kind == "exit" and evidence.get("code") == 0 and not evidence.get("bug"):
-            self._run.note(FINISHED_NOTE, names, {})
+            self._run.note(FINISHED_NOTE, names, {"said": evidence.get("said", "")})
             ended = (node.number for node in self._backend.cluster.nodes if node.name in names)
             self._run.scheduler.nodes.crash_stop.update(ended)
             return False

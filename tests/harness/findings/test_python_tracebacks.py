@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from harness.findings import python_tracebacks
+from harness.findings import python_tracebacks, uncaught_errors
 from harness.findings.error_lines import error_at
 from harness.findings.symptoms import is_same
 from tests.harness.findings.test_real_crashes import checked
@@ -81,12 +81,12 @@ def test_member_of_any_type_is_the_reason():
     assert found.place == "refuse_log"
 
 
-@pytest.mark.parametrize(("member", "is_bug"), [(apply_entry, True), (lose_peer, False)])
-def test_group_that_ends_a_task_is_a_crash_only_with_a_programming_error(member, is_bug):
+@pytest.mark.parametrize(("member", "is_harmless"), [(apply_entry, False), (refuse_log, False), (lose_peer, True)])
+def test_group_that_ends_a_task_is_a_lost_connection_only_if_all_members_are(member, is_harmless):
     lines = ["Task exception was never retrieved", "future: <Task>", *printed(lose_peer(), member()).split("\n")]
-    position = python_tracebacks.uncaught_programming_error(lines, 0)
-    assert (position is not None) is is_bug
-    assert not is_bug or lines[position].endswith("KeyError: 'n2'")
+    error = uncaught_errors.marked_at(lines, 0)
+    assert bool(error.lost_connection) is is_harmless
+    assert lines[error.position].endswith(error.text)
 
 
 def test_logged_group_is_a_warning_about_its_member():

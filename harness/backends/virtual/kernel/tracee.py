@@ -131,6 +131,10 @@ class Process:
         self.is_launcher = parent is None
         """Until its first exec, a process that the tracer has forked has the tracer's code."""
         self.from_hook = program.startswith(EXEC_PREFIX)
+        self.began_ns = machine.scheduler.now
+        self.has_printed = False
+        self.has_received = False
+        """Whether it has read a message. Only ``activity.py`` sets this."""
         machine.supervisor.owners[pid] = machine
         self.threads: list[Thread] = []
         self.handle = pidfd_open(pid)

@@ -10,8 +10,8 @@ class Usage:
     """How many of the calls were writes to standard output or standard error."""
     refused: dict[str, int] = field(default_factory=dict)
     """For each refused system call, by name: the value of ``non_print_calls`` when the node last tried it."""
-    failed_connection: int = -1
-    """The value of ``non_print_calls`` when a peer last refused a connection."""
+    last_contact: int = -1
+    """The value of ``non_print_calls`` when the node last served or asked another, or was refused a connection."""
     processor_s: float = 0.0
     """The real processor time of the processes that have ended."""
 
@@ -22,5 +22,5 @@ class Usage:
     def note_refused(self, call: str) -> None:
         self.refused[call] = self.non_print_calls
 
-    def note_failed_connection(self) -> None:
-        self.failed_connection = self.non_print_calls
+    def note_contact(self) -> None:
+        self.last_contact = self.non_print_calls

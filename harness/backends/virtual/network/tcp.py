@@ -201,6 +201,7 @@ class TcpSocket(InetSocket):
             return new
         self.items.popleft()
         accepted._note_owner(thread)
+        self.machine.usage.note_contact()
         self.update_readiness(thread, fd)
         accepted._received.deliver()
         if accepted.state == CLOSED:
@@ -387,6 +388,7 @@ class TcpSocket(InetSocket):
         machine = self.machine
         scheduler = machine.scheduler
         machine.log_data(thread, data)
+        machine.usage.note_contact()
         if self.tap is not None:
             self.tap.on_sent(thread, data)
         if machine.observer is not None:
@@ -645,7 +647,7 @@ class TcpSocket(InetSocket):
             self._received.unread.append(segment)
             self._received.deliver()
         elif segment == RESET and self.state == CONNECTING:
-            self.machine.usage.note_failed_connection()
+            self.machine.usage.note_contact()
             self._note_connect(errno.ECONNREFUSED)
             self.fail(errno.ECONNREFUSED)
         elif segment == RESET:

@@ -105,6 +105,7 @@ class ActivityRecorder:
     def _received(self, thread: Thread) -> None:
         """A write through a mapping makes no call, so each input may be followed by one."""
         self._add(thread, Act.RECEIVE)
+        thread.process.has_received = True
         disk = thread.machine.disk
         if disk is not None and disk.mappings.copies:
             self._add_in_background(thread.process, Act.STORE)

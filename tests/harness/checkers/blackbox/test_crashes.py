@@ -6,8 +6,11 @@ import pytest
 
 from tests.harness.checkers.blackbox.recordings import Run
 
-THREAD = 'Exception in thread Thread-1 (run):\nTraceback (most recent call last):\n  File "a.py", line 1, in run\n'
-TRACEBACK = THREAD.partition("\n")[2]
+TRACEBACK = 'Traceback (most recent call last):\n  File "a.py", line 1, in run\n'
+THREAD = (
+    "Exception in thread Thread-1 (run):\nTraceback (most recent call last):\n"
+    '  File "/usr/lib/python3.15/threading.py", line 1, in _bootstrap_inner\n  File "a.py", line 1, in run\n'
+)
 TASK = f"ERROR:asyncio:Task exception was never retrieved\nfuture: <Task finished name='Task-2'>\n{TRACEBACK}"
 CHAINED = f"\n\nDuring handling of the above exception, another exception occurred:\n\n{TRACEBACK}"
 ASAN = "==7==ERROR: AddressSanitizer: heap-use-after-free on address 0x602"
@@ -25,12 +28,18 @@ ASAN = "==7==ERROR: AddressSanitizer: heap-use-after-free on address 0x602"
         (THREAD + "AttributeError: 'NoneType' object has no attribute 'send'", "panic"),
         (TASK + "KeyError: 'peer'", "panic"),
         (f"Exception in callback tick()\nhandle: <TimerHandle>\n{TRACEBACK}TypeError: no", "panic"),
-        (f"failed _onTick in _autoTickThread\n{TRACEBACK}IndexError: no", "panic"),
+        (f"failed _onTick in _autoTickThread\n{TRACEBACK}IndexError: no", None),
         (f"{THREAD}OSError: down{CHAINED}NameError: name 'retry' is not defined", "panic"),
         ("panicked at src/net.rs:25:8:\nno key", "panic"),
         ("start.sh: line 3:    12 Segmentation fault      ./server", "panic"),
-        (TASK + "ConnectionRefusedError: [Errno 111]", None),
+        (TASK + "ConnectionRefusedError: [Errno 111]", "panic"),
+        (TASK + "asyncio.exceptions.CancelledError", None),
         (f"{THREAD}KeyError: 'n2'{CHAINED}ConnectionError: no link to n2", None),
+        (f"{THREAD}ready\nINFO: a\nsent 3\nsent 4\nStale: ballot 3", "panic"),
+        (f"{THREAD}ready\nINFO: a\nsent 3\nsent 4\nBrokenPipeError: [Errno 32]", None),
+        (f"{THREAD}oops\nlost a peer\n{TRACEBACK}BrokenPipeError: [Errno 32]", "panic"),
+        ('Exception in thread "peer" kv.Stale: ballot 3', "panic"),
+        ('Exception in thread "peer" java.net.SocketException: Broken pipe\n\tat kv.Peer.run(Peer.java:3)', "panic"),
         ("db: log.c:12: append: Assertion `index > 0' failed.", "assertion"),
         ("F0102 10:00:00.1 7 log.cc:9] Check failed: a == b", "assertion"),
         ("AssertionError: term went back", "assertion"),
@@ -38,7 +47,7 @@ ASAN = "==7==ERROR: AddressSanitizer: heap-use-after-free on address 0x602"
         ("log.c:3:9: runtime error: signed integer overflow", "sanitizer"),
         ("WARNING: DATA RACE", "sanitizer"),
         (THREAD + "ConnectionResetError: [Errno 104] Connection reset by peer", None),
-        ('Exception in thread "peer" java.net.SocketException: Broken pipe', None),
+        ('Exception in thread "peer" java.net.SocketException: Broken pipe\n\tat java.base/sun.A.b(A.java:3)', None),
         ("options: panic-on-error=false, assertions enabled, built with AddressSanitizer", None),
         ("warning: a fatal error: would stop the server", None),
     ],
@@ -55,7 +64,7 @@ def test_panic_messages_of_common_runtimes_are_recognised(tmp_path: Path, text: 
         ("partition", "n1", "giving up", 1, ["crash/unprovoked"]),
         ("partition", "n1", "", -11, ["crash/unprovoked"]),
         ("partition", "n1", "panic: oops", 2, ["crash/panic"]),
-        ("partition", "n1", "bye", 0, []),
+        ("partition", "n1", "bye", 0, ["crash/unprovoked"]),
         ("partition", "n1", "lease expired", 1, []),
         ("partition", "n1", "panic: lease expired", 2, []),
         ("disk_full", "n1", "panic: no space left on device", 2, []),
@@ -147,7 +156,7 @@ def test_disk_fault_excuses_only_a_node_that_hit_it(tmp_path, met, rules):
     assert run.rules("crashes") == rules
 
 
-@pytest.mark.parametrize(("code", "crashed"), [(-6, True), (134, True), (135, True), (137, False), (255, False)])
+@pytest.mark.parametrize(("code", "crashed"), [(-6, True), (134, True), (135, True), (137, True), (255, False)])
 def test_fatal_signal_during_a_restart_is_a_crash_also_behind_a_shell(tmp_path, code, crashed):
     run = Run(tmp_path)
     run.fault("power", 5, 6, "n2")

@@ -208,17 +208,10 @@ def wipe_is_over_once_the_node_works_again(run, at):
     exits(run, at)
 
 
-@edge("exit/clean", "crash/unprovoked", 2.5, 1.5)
-def clean_exit_needs_a_fault(run, at):
-    run.fault("partition", 2, 3, "n2")
-    exits(run, at, "bye", 0)
-
-
-@edge("exit/clean", "crash/unprovoked", 3.5, 4.5)
-def clean_exit_is_unprovoked_after_a_passed_verification(run, at):
-    run.fault("partition", 2, 3, "n2")
-    verification(run, 4)
-    exits(run, at, "bye", 0)
+@edge("exit/clean", "crash/unprovoked", "action", "partition")
+def clean_exit_needs_an_action(run, kind):
+    run.fault(kind, 2, 3, "n2")
+    exits(run, 2.5, "bye", 0)
 
 
 @edge("exit/clean", "crash/unprovoked", "n2", "n1")
@@ -265,11 +258,16 @@ def damage_belongs_to_one_disk(run, corrupted_at):
     exits(run, 3.6, "panic: bad checksum", 2)
 
 
-@edge("exit/damaged-disk", "crash/panic", "panic: checksum mismatch", "panic: two leaders")
+@edge("exit/damaged-disk", "crash/assertion", "panic: checksum mismatch", "AssertionError: two leaders")
 def process_that_has_worked_must_name_the_damage(run, text):
     run.fault("corrupt", 2, 3, "n2")
     run.op(4, "n2", "write", "v1")
     exits(run, 15, text, 2)
+
+
+@edge("exit/unconfirmed", "crash/panic", "panic: Prüfsumme falsch", NIL_POINTER)
+def unknown_words_after_damage_are_a_doubt(run, text):
+    process_that_has_worked_must_name_the_damage(run, text)
 
 
 @edge("exit/damaged-disk", "crash/unprovoked", "n3", "n2")
@@ -387,6 +385,68 @@ def lost_peer_is_no_excuse_before_the_shutdown(run, at):
 @edge("error/at-shutdown", "crash/assertion", LOST_PEER, "AssertionError: connections are still open")
 def assertion_counts_at_shutdown(run, text):
     run.log(24.1, "n2", text)
+
+
+def thread_dies(run, at, error, statement="connection.send(message)"):
+    frames = '  File "/lib/python3.15/threading.py", line 1, in _bootstrap_inner\n  File "a.py", line 1, in run'
+    run.log(at, "n2", f"Traceback (most recent call last):\n{frames}\n    {statement}\n{error}")
+
+
+REFUSED = "ConnectionRefusedError: [Errno 111] Connection refused"
+
+
+@edge("error/at-shutdown", "crash/panic", "OSError: [Errno 9] Bad file descriptor", "RuntimeError: connections")
+def thread_may_lose_its_file_at_shutdown(run, error):
+    thread_dies(run, 24.1, error)
+
+
+@edge("error/at-shutdown", "crash/panic", 2.5, 3.5)
+def thread_may_be_interrupted_while_its_node_is_asked_to_stop(run, at):
+    run.fault("terminate", 2, 3, "n2")
+    thread_dies(run, at, "KeyboardInterrupt")
+
+
+@edge("error/lost-connection", "crash/panic", REFUSED, "ConnectionTableFull: timed out")
+def fault_excuses_only_a_connection_error(run, error):
+    run.fault("kill", 4, 6, "n3")
+    thread_dies(run, 5, error)
+
+
+@edge("error/lost-connection", "crash/panic", ("kill", "n3"), ("kill", "n2"))
+def own_restart_breaks_no_later_connection(run, fault):
+    run.fault(fault[0], 4, 4.5, fault[1])
+    thread_dies(run, 5, REFUSED)
+
+
+@edge("error/lost-connection", "crash/panic", 1, 5)
+def peer_may_refuse_a_connection_only_while_it_starts(run, at):
+    thread_dies(run, at, REFUSED)
+
+
+@edge("error/lost-connection", "crash/panic", "connection.send(answer)", "raise BrokenPipeError(32, 'Broken pipe')")
+def only_the_kernel_shows_that_a_client_has_hung_up(run, statement):
+    run.op(4.9, "n2", "read")
+    thread_dies(run, 5, "BrokenPipeError: [Errno 32] Broken pipe", statement)
+
+
+@edge("error/lost-connection", "crash/panic", 5, 19)
+def own_connection_error_needs_a_recent_fault(run, at):
+    run.settle_ns = 5 * 10**9
+    run.fault("partition", 2, 3, "n3")
+    thread_dies(run, at, "ConnectionError: closed", "raise ConnectionError('closed')")
+
+
+@edge("error/lost-connection", "crash/panic", "EOFError", "RuntimeError: no")
+def killed_child_excuses_no_other_error_of_its_siblings(run, error):
+    kill_child(run, "n2")
+    thread_dies(run, 2.5, error)
+
+
+@edge("exit/unconfirmed", "crash/unprovoked", "Stale: ballot 3", "StopIteration")
+def uncaught_error_at_a_start_is_not_explained_by_any_fault(run, error):
+    run.fault("kill", 1, 2, "n2")
+    run.fault("partition", 1, 15, "n2")
+    exits(run, 2.1, f'Traceback (most recent call last):\n  File "a.py", line 1, in <module>\n{error}')
 
 
 @edge("error/unreachable-disk-error", "assertion/unreachable", 1, 0)

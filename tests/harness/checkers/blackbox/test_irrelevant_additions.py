@@ -41,6 +41,7 @@ def fault_on_a_node_that_it_never_talks_to(run, rng):
     if not any(fault.kind in ("corrupt", "wipe") for fault in run.faults):  # two damaged nodes are a majority
         kinds.append("corrupt")
     run.fault(rng.choice(kinds), *period(rng), "n1")
+    run.wire(["message", ZERO_NS, ZERO_NS, "n2", "n3", 2, "hi"])
     for row in run.rows:
         if row.kind == "exit":
             row.evidence.setdefault("contacts", {})

@@ -128,3 +128,32 @@ def test_loss_of_a_covered_transfer_never_passes():
     shown = sum(check((number,))[0] != "PASS" for number in range(coverage.total))
     assert verdict == "PASS"
     assert 0 < coverage.checked <= shown < coverage.total
+
+
+def bank_without_overdrafts(reports, error, seed, lost=None):
+    """It refuses every 15th transfer for no reason. If it ``reports`` a lack of funds, it uses the same words."""
+    bank = Bank(seed)
+    bank.states = [[6] * 5]
+    bank.calls.clear()
+    bank.read()
+    for number in range(120):
+        source, _, amount = transfer = bank.draw()
+        has_funds = bank.states[-1][source] >= amount
+        if number % 15 == 14 or (reports and not has_funds):
+            bank.record("transfer", transfer, "fail").error = f"Refused: {error}"
+        else:
+            bank.record("transfer", transfer, "ok")
+            bank.acknowledged += has_funds
+            if has_funds and bank.acknowledged != lost:
+                bank.apply(*transfer)
+        bank.read()
+    return bank
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("error", ["insufficient funds", "not enough replicas", "nein"])
+def test_verdict_follows_what_a_bank_refuses_and_not_its_words(error, seed):
+    assert bank_without_overdrafts(False, error, seed).check()[0] == "INCONCLUSIVE"
+    assert bank_without_overdrafts(True, error, seed).check()[0] == "PASS"
+    assert bank_without_overdrafts(True, error, seed, lost=30).check()[0] == "FAIL"

@@ -35,8 +35,8 @@ def test_node_that_is_killed_after_the_faults_has_ended(record):
 
 
 @pytest.mark.parametrize(("bug", "outcome"), [("", Verdict.PASS), ("BUG: two leaders", "recovery/node-ended")])
-def test_fault_excuses_no_exit_after_the_bug_line(record, bug, outcome):
-    record.fault("pause", "n2", 2, 3)
+def test_action_excuses_no_exit_after_the_bug_line(record, bug, outcome):
+    record.fault("action", "n2", 2, 3)
     note(record, 3.5, "exit", "n2", code=-15, bug=bug)
     assert record.outcome("crashes") == outcome
 

@@ -325,6 +325,20 @@ def test_refused_call_explains_no_exit_that_follows_a_refused_connection(cluster
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("kind", ["SOCK_STREAM", "SOCK_DGRAM"])
+def test_refused_call_explains_no_exit_of_a_node_that_has_served_since(cluster, kind):
+    probe = f"libc.syscall({x86_64.NUMBERS['io_uring_setup']}, 0, 0)"
+    bind = f"server = socket.socket(type=socket.{kind}); server.bind(('10.77.0.1', 7000))"
+    serve = "server.listen(); server.accept()" if kind == "SOCK_STREAM" else "server.recv(9)"
+    cluster.start(0, "execute", probe, bind, serve)
+    cluster.advance(1)
+    cluster.run(1, "execute", f"s = socket.socket(type=socket.{kind}); s.connect(('10.77.0.1', 7000)); s.send(b'x')")
+    cluster.advance(1)
+    assert not cluster.simulation.listening(0)
+    assert cluster.refused == []
+
+
+@pytest.mark.slow
 def test_program_that_was_killed_soon_after_a_refused_call_has_survived_it(cluster):
     probe = f"libc.syscall({x86_64.NUMBERS['perf_event_open']}, 0, 0)"
     cluster.start(0, "execute", probe, "time.sleep(60)")
