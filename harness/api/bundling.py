@@ -11,9 +11,10 @@ from harness.errors import UserError
 from harness.failures.bundles.publishing import publish
 from harness.failures.bundles.writing import Bundle
 from harness.failures.reproducing.backend_choice import deterministic_backend
+from harness.ownership import claim_marked
 from harness.record.results import SHRUNK_PLAN, SHRUNK_RUN
 from harness.record.store import find_run
-from harness.runs.bundle_file import PLANS, SUFFIX, is_bundle
+from harness.runs.bundle_file import PLANS, SUFFIX, has_manifest
 from harness.runs.execute import execute
 from harness.runs.stored_code import admit_plan
 from harness.stored.plans import load_plan
@@ -48,8 +49,7 @@ def bundle(
     file = Path(out or ".")
     if file.is_dir():
         file /= (directory.resolve().name if directory and is_whole_run else path.stem) + SUFFIX
-    if file.exists() and not is_bundle(file):
-        raise UserError(f"{file} exists and is not a bundle, so it was not replaced; choose another name with --out")
+    claim_marked(file, has_manifest, "--out")
     added = [Path(add)] if isinstance(add, str) else list(map(Path, add))
     for extra in added:
         if not extra.exists():

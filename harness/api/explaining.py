@@ -18,7 +18,7 @@ from harness.failures.reproducing.other_failures import rerunning
 from harness.findings.finding import kept_for
 from harness.record.explanation import Explanation, run_to_explain
 from harness.record.results import SHRUNK_PLAN, SHRUNK_RUN, read_results
-from harness.record.store import find_run, new_run_directory
+from harness.record.store import claim_run, find_run, new_run_directory
 from harness.runs.checking import render
 from harness.runs.execute import execute
 from harness.runs.result import RunResult
@@ -135,6 +135,7 @@ def _explain_quietly(run: Path, scratch: Path) -> Explanation:
 def _recorded_run(path: Path) -> Path | None:
     if path.is_dir():
         run = find_run(path)
+        claim_run(run)
         candidates = [run / SHRUNK_RUN, run]
     else:
         by_name = {SHRUNK_PLAN: [path.with_name(SHRUNK_RUN)], "plan.json": [path.parent]}

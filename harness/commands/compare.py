@@ -1,6 +1,5 @@
 """`torture compare`: compare two revisions of the code, or two sets of recorded runs."""
 
-from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -8,16 +7,14 @@ import click
 
 from harness.commands.help import Command
 from harness.commands.options import DIRECTORY, FILE, Duration, comparisons_option, jobs_option, json_option
-from harness.commands.output import emit_result, print_warnings
+from harness.commands.output import emit_result
 from harness.commands.progress import Terminal
-from harness.ownership import claim_outputs, list_outputs
 
 SECTIONS = {
     "Virtual time": "--virtual --plans --salts --jobs",
     "Real time": "--wall --pairs --duration --hard-wall",
     "Calibration": "--calibrate --runs-file --comparisons",
 }
-OUTPUTS = ("gate.json", "summary.md", "junit.xml", "compare.png", "report.html", "report.css")
 NEEDS = {"--calibrate": "--runs-file --comparisons"}
 EXCLUDES = {
     "--calibrate": "--no-wall --virtual --hard-wall --plans --salts --out",
@@ -77,7 +74,7 @@ def command(
     directories of runs. With a single run on each side, the result is inconclusive. The exit codes are those of
     `torture gate`.
     """
-    from harness.commands.gate_output import finish
+    from harness.commands.gate_output import claim_reports, finish
     from harness.devtools.calibration import calibrate_wall, table
     from harness.devtools.compare import compare_recorded, compare_revisions, recorded, repeated_runs
     from harness.regression.gate import PLANS
@@ -97,7 +94,7 @@ def command(
         raise click.UsageError("name BASE and HEAD: two revisions, baselines, or directories of runs")
     if not options["virtual"] and not options["wall"]:
         raise click.UsageError("--no-virtual and --no-wall leave nothing to compare")
-    print_warnings(claim_outputs(out, OUTPUTS, "--out", holds_results=(out / "gate.json").is_file()))
+    claim_reports(out, "--out")
     base_record = recorded(Path(base))
     head_record = recorded(Path(head))
     if base_record is not None and head_record is not None:
@@ -105,7 +102,4 @@ def command(
     else:
         options["plans"] = options["plans"] or PLANS
         result = compare_revisions(base, head, Path.cwd(), duration_ns=duration_ns, say=progress, store=out, **options)
-    exit_code = finish(result, out, as_json, "--out")
-    with suppress(OSError):  # ``finish`` has reported a full disk
-        list_outputs(out, OUTPUTS)
-    return exit_code
+    return finish(result, out, as_json, "--out")

@@ -23,7 +23,7 @@ from harness.commands.options import (
     store_option,
     system_option,
 )
-from harness.commands.output import emit_result, print_styled
+from harness.commands.output import emit_result, print_styled, print_warnings
 from harness.commands.progress import Counter, Terminal
 from harness.errors import UserError, writing_to
 from harness.record.results import EXIT_INTERRUPTED
@@ -169,13 +169,12 @@ def _refuse_with_baseline(for_baseline: list[str], *, searches: bool) -> None:
 def _judge_change(options: dict[str, Any], jobs: int, store: Path, as_json: bool) -> int:
     from msgspec.structs import replace
 
-    from harness.commands.gate_output import finish_gate
+    from harness.commands.gate_output import claim_gate_folder, finish_gate
     from harness.paxos.gate.judge import Options, judge
     from harness.paxos.gate.sources import project_root
-    from harness.record.store import ensure_writable
     from harness.systems.loading.find import DEFAULT_SYSTEM
 
-    ensure_writable(store / "gate")
+    claim_gate_folder(store)
     budget_s = options["budget"] / 1e9 if options["budget"] else BUDGET_S
     request = Options(store, budget_s, jobs, options["base"], options["head"], options["accept"], options["seed"])
     request = replace(request, is_complete=not options["budget"])
@@ -207,13 +206,12 @@ def _judge_system_change(asked: PlanOptions, options: dict[str, Any], jobs: int,
 def _compare_with_baseline(
     files: BaselineFiles, asked: PlanOptions | None, options: dict[str, Any], jobs: int, store: Path, as_json: bool
 ) -> int:
-    from harness.commands.gate_output import finish_gate
+    from harness.commands.gate_output import claim_gate_folder, finish_gate
     from harness.commands.gate_system import known_file, with_costs_and_search
     from harness.paxos.planning import plant_of
-    from harness.record.store import ensure_writable
     from harness.regression import gate
 
-    ensure_writable(store / "gate")
+    claim_gate_folder(store)
     mutant = options["mutant"]
     progress = Counter("runs", quiet=as_json).show
     result = gate.gate(
@@ -273,7 +271,9 @@ def _prepare_plans(
     from harness.runs.system_plan import base_plan
 
     if draw or (write_baseline and not path.exists()):
-        write_system_plans(path, base_plan(asked), duration_ns or DURATION_NS)
+        plan = base_plan(asked)
+        with writing_to(path, "--plans"):
+            print_warnings(write_system_plans(path, plan, duration_ns or DURATION_NS))
     elif not path.exists():
         raise UserError(f"{path} does not exist; create plans and a baseline by adding --write-baseline")
     elif duration_ns is not None:
@@ -286,7 +286,8 @@ def _generate_plans(path: Path, asked: PlanOptions | None, as_json: bool) -> int
     from harness.regression import gate
 
     if asked is None:  # `_prepare_plans` has written those of a user's system
-        gate.write_plans(gate.generate_plans(), path)
+        with writing_to(path, "--plans"):
+            print_warnings(gate.write_plans(gate.generate_plans(), path))
     plans = gate.read_plans(path, asked)
     if as_json:
         return emit_result(0, plans=len(plans), path=str(path))
@@ -305,6 +306,7 @@ def _write_baseline(
     from reports.wording import count
 
     plans_path, path = files
+    gate.claim_baseline(path)
     salts = options["salts"] or gate.SALTS
     commit = _measured_commit(asked)
     plans = gate.planted(gate.read_plans(plans_path, asked), plant_of(options["mutant"]))

@@ -8,8 +8,31 @@ import msgspec
 
 from harness.commands.output import emit_result, print_headline
 from harness.errors import UserError, writing_to
+from harness.ownership import adopt_outputs, claim_marked, claim_outputs, containing, has_mark, write_output
 from harness.regression.repository import Commit
 from harness.regression.result import GateResult
+
+REPORTS = ("gate.json", "summary.md", "junit.xml", "compare.png")
+_RESULT_MARK = containing(b'"comparisons"', b'"base"', b'"head"')
+
+
+def claim_reports(directory: Path, option: str) -> None:
+    """Raises UserError if writing the reports would replace a file of the user's. Call it before long work."""
+    if has_mark(directory / "gate.json", _RESULT_MARK):
+        with writing_to(directory, option):
+            adopt_outputs(directory, [*REPORTS, *(log.name for log in directory.glob("build-*.log"))])
+    claim_outputs(directory, REPORTS, option)
+
+
+def claim_gate_folder(store: Path) -> None:
+    """Like ``claim_reports``, for all that ``finish_gate`` writes."""
+    from harness.record.store import ensure_writable
+    from harness.regression import history
+
+    directory = store / "gate"
+    ensure_writable(directory)
+    claim_reports(directory, "--store")
+    claim_marked(directory / history.FILE, history.is_history, "--store")
 
 
 def finish(result: GateResult, directory: Path, as_json: bool, option: str = "--store") -> int:
@@ -76,7 +99,7 @@ def write(result: GateResult, directory: Path, option: str = "--store") -> list[
     with writing_to(directory, option):
         directory.mkdir(parents=True, exist_ok=True)
         fields = msgspec.to_builtins(result) | {"verdict": result.verdict, "sentence": result.sentence}
-        (directory / "gate.json").write_bytes(msgspec.json.format(msgspec.json.encode(fields), indent=1) + b"\n")
+        write_output(directory / "gate.json", msgspec.json.format(msgspec.json.encode(fields), indent=1) + b"\n")
     warnings = []
     makers: dict[str, Callable[[GateResult], bytes]] = {
         "summary.md": lambda result: markdown(result).encode(),
@@ -85,7 +108,7 @@ def write(result: GateResult, directory: Path, option: str = "--store") -> list[
     }
     for name, make in makers.items():
         try:
-            (directory / name).write_bytes(make(result))
+            write_output(directory / name, make(result))
         except Exception as error:
             warnings.append(f"{name} could not be written ({type(error).__name__}: {error})")
     return warnings

@@ -5,10 +5,9 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from harness.commands.gate_output import finish_gate
+from harness.commands.gate_output import claim_gate_folder, finish_gate
 from harness.commands.progress import Terminal
 from harness.findings.known import read_known
-from harness.record.store import ensure_writable
 from harness.regression.gate import allowing_for_other_load, read_baseline
 from harness.regression.result import GateResult
 from harness.regression.system import judge
@@ -18,7 +17,7 @@ from harness.runs.system_plan import PlanOptions, run_name, system_used
 
 
 def judge_change(asked: PlanOptions, options: dict[str, Any], jobs: int, store: Path, as_json: bool) -> int:
-    ensure_writable(store / "gate")
+    claim_gate_folder(store)
     with Terminal(quiet=as_json) as terminal:
         request = _request(asked, options, jobs, store, terminal)
         result = judge.judge_change(request, options["build"], options["base"], options["head"])

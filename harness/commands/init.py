@@ -15,6 +15,7 @@ from harness.commands.help import Command
 from harness.commands.options import FILE, PATH, json_option
 from harness.commands.output import emit_result
 from harness.errors import UserError
+from harness.ownership import create_files
 lazy from harness.systems.from_compose.system_file import Compose
 
 TEMPLATE = "my_store.py"
@@ -105,7 +106,7 @@ def command(
         texts = _paxos_texts(file)
     else:
         texts = _texts(file, client_file, compose)
-    _write(texts)
+    create_files(texts)
     build = _build(client_file) if client == "go" else ""
     run = f"torture run --system {shlex.quote(str(file))}"
     if as_json:
@@ -188,16 +189,6 @@ def _paxos_texts(file: Path) -> dict[Path, str]:
 
 def _example(name: str) -> str:
     return resources.files("harness.examples").joinpath(name).read_text("utf-8")
-
-
-def _write(texts: dict[Path, str]) -> None:
-    for file in texts:
-        if file.exists() or file.is_symlink():
-            raise UserError(f"{file} already exists and was not changed; choose another name")
-    for file, text in texts.items():
-        if not file.parent.is_dir():
-            raise UserError(f"{file.parent} is not a directory; create it first, or choose another path")
-        file.write_text(text, encoding="utf-8")
 
 
 def _build(source: Path) -> str:

@@ -27,6 +27,7 @@ from harness.commands.options import (
     strategy_names,
 )
 from harness.commands.output import emit, emit_result
+from harness.devtools.markdown import write_document
 from harness.record import state_file
 from harness.record.results import EXIT_INTERRUPTED
 lazy from harness.commands.matrix_output import ProgressPrinter
@@ -290,8 +291,7 @@ def _report(result: MatrixResult, options: Options) -> int:
     if options.write:
         keeps_other_rows = RECORDED.exists() and bool(options.ids or options.strategies)
         write_recorded(result, RECORDED, read_recorded(RECORDED) if keeps_other_rows else None)
-        DOCUMENT.parent.mkdir(exist_ok=True)
-        DOCUMENT.write_text(document(read_recorded(RECORDED)))
+        write_document(DOCUMENT, document(read_recorded(RECORDED)))
     if options.as_json:
         emit(summary(result) | {"state": str(state)})
     else:
@@ -357,8 +357,7 @@ def _confirm(result: MatrixResult, options: Options) -> int:
     else:
         click.echo(confirmation.table(confirmations))
     if options.write and not interrupted:
-        CONFIRMED.parent.mkdir(exist_ok=True)
-        CONFIRMED.write_text(confirmation.document(confirmations))
+        write_document(CONFIRMED, confirmation.document(confirmations))
     return code
 
 
@@ -373,6 +372,5 @@ def _compare(result: MatrixResult, options: Options) -> int:
     else:
         print_power(compared)
     if options.write:
-        POWER.parent.mkdir(exist_ok=True)
-        POWER.write_text(power.document(compared))
+        write_document(POWER, power.document(compared))
     return code

@@ -14,6 +14,7 @@ from harness.devtools.known_bugs.page import document
 from harness.devtools.known_bugs.rows import Row, read_rows
 from harness.devtools.known_bugs.state import State, forget, read_lines
 from harness.devtools.known_bugs.trial import installed_version
+from harness.devtools.markdown import write_document
 from harness.record import state_file
 from reports.wording import count
 
@@ -58,8 +59,7 @@ def matrix_systems(
 
 def write_page(file: Path) -> None:
     rows = read_rows()
-    DOCUMENT.parent.mkdir(parents=True, exist_ok=True)
-    DOCUMENT.write_text(document(rows, State(rows, read_lines(file))), encoding="utf-8")
+    write_document(DOCUMENT, document(rows, State(rows, read_lines(file))))
 
 
 def _chosen(ids: str | None) -> Sequence[Row]:

@@ -36,7 +36,7 @@ def _report(run: Path, baseline: Path | None, as_json: bool) -> int:
     from harness.campaigns.views import renew_pages_above
     from harness.record.campaign_database import is_campaign
     from harness.record.results import read_results
-    from harness.record.store import find_run
+    from harness.record.store import claim_run, find_run
     from harness.runs.checking import check_stored_run, render
 
     if baseline is not None and (is_campaign(run) or (run.is_file() and run.suffix == ".json")):
@@ -49,6 +49,7 @@ def _report(run: Path, baseline: Path | None, as_json: bool) -> int:
     if is_campaign(run):
         return _report_campaign(run, as_json)
     directory = find_run(run)
+    claim_run(directory)
     warnings: list[str] = []
     is_checked = (directory / "results.json").is_file()
     results = read_results(directory) if is_checked else check_stored_run(directory, warnings)

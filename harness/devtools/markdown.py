@@ -5,6 +5,9 @@ Cells must be trusted text; for output of a tested system, see ``reports.formats
 
 import re
 from collections.abc import Iterable, Sequence
+from pathlib import Path
+
+from harness.ownership import containing, write_marked
 
 _NUMBER = re.compile(r"[-–+≥ ]*(\d|$)")
 
@@ -30,3 +33,9 @@ def markdown_table(columns: Sequence[str], rows: Iterable[Sequence[object]]) -> 
 def _cell_text(cell: object) -> str:
     one_line = " ".join(str(cell).split())
     return one_line.replace("``", "`").replace("|", "\\|")
+
+
+def write_document(path: Path, text: str) -> None:
+    """Write a generated page. Raises NotReplaced if the file has another title."""
+    title, _, _ = text.partition("\n")
+    write_marked(path, text.encode(), containing(f"{title}\n".encode()))

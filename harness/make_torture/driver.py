@@ -20,11 +20,12 @@ from harness.commands.output import emit, print_styled
 from harness.commands.wrapping import terminal_columns
 from harness.make_torture.leader_costs import leader_costs
 from harness.make_torture.outcome import ERROR, FAILED, Outcome, outcome_of_campaign, outcome_of_run, worst_exit_code
-from harness.make_torture.page import PAGE, RECORD, write_summary
+from harness.make_torture.page import PAGE, remove_summary, write_summary
 from harness.make_torture.parts import Part, configured_parts
 from harness.make_torture.progress import PartProgress
 from harness.make_torture.screen import COLUMNS, brief, result_screen
 from harness.make_torture.system_parts import as_words, given_options, system_parts
+from harness.ownership import NotReplaced
 from harness.record.results import EXIT_INTERRUPTED
 from harness.redaction.output import write_masked
 from harness.runs.checking import index_store
@@ -77,13 +78,13 @@ def _written_page(parts: Sequence[Part], outcomes: Sequence[Outcome], repeat: st
     store = parts[index].store
     try:
         return write_summary(store, outcomes, repeat)
+    except NotReplaced as error:
+        outcomes[index].warnings.insert(0, str(error))
+        return None
     except OSError as error:
         outcomes[index].warnings.insert(0, f"cannot write {store / PAGE}: {error.strerror}")
-        if isinstance(error, FileExistsError):
-            return None
         with contextlib.suppress(OSError):
-            (store / RECORD).unlink(missing_ok=True)
-            (store / PAGE).unlink()  # it would show the verdict of an earlier test
+            remove_summary(store)  # it would show the verdict of an earlier test
         return None
 
 

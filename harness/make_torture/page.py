@@ -2,7 +2,6 @@
 
 import base64
 import contextlib
-import errno
 import os
 import shlex
 from collections.abc import Sequence
@@ -12,10 +11,10 @@ from typing import NamedTuple
 
 import msgspec
 
-from harness.files import write_atomically
 from harness.make_torture.leader_costs import AFTERMATH_NS
 from harness.make_torture.outcome import Outcome, add_evidence, agreement_in_words, leading_outcome
 from harness.make_torture.screen import STATUSES, brief, headline
+from harness.ownership import NotReplaced, claim_marked, containing, remove_marked, write_marked
 from harness.record.results import EXIT_CODES
 from harness.record.store import INDEX, store_of
 from harness.runs.checking import index_store
@@ -24,7 +23,7 @@ from nemesis.faults import KINDS
 PAGE = "summary.html"
 RECORD = "summary.json"
 """The page can be written again from this file. Its paths are relative to the store."""
-_IN_TITLE = " · make torture".encode()
+_PAGE_MARK = containing(" · make torture".encode())
 PLOTS = ("timeline", "latency", "availability")
 _VERDICTS = {code: verdict.value for verdict, code in EXIT_CODES.items()}
 
@@ -57,11 +56,11 @@ class _Record(msgspec.Struct):
 
 
 def write_summary(store: Path, outcomes: Sequence[Outcome], repeat: str, ended: str = "") -> Path:
-    """Returns the page's path. Raises OSError if it cannot be written."""
-    from reports.pages.templating import render, write_page
+    """Returns the page's path. Raises NotReplaced or OSError if it cannot be written."""
+    from reports.pages.templating import render, write_shared_page
 
     store.mkdir(parents=True, exist_ok=True)
-    _must_be_own(store)
+    claim_marked(store / RECORD, _is_record, "--store")
     sections = [_section(outcome, store) for outcome in outcomes]
     leading = sections[outcomes.index(leading_outcome(outcomes))]
     ended = ended or datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC")
@@ -75,23 +74,22 @@ def write_summary(store: Path, outcomes: Sequence[Outcome], repeat: str, ended: 
         "meanings": {kind: _meaning(kind) for outcome in outcomes for kind in outcome.faults},
         "aftermath_ns": AFTERMATH_NS,
     }
-    write_page(store / PAGE, render("make_torture.html.j2", context, scripts=(), index_link=INDEX))
+    html = render("make_torture.html.j2", context, scripts=(), index_link=INDEX)
+    write_shared_page(store / PAGE, html, _PAGE_MARK, "--store")
     record = _Record(leading.verdict, headline(outcomes), list(outcomes), repeat, ended)
-    write_atomically(store / RECORD, msgspec.json.encode(record, enc_hook=lambda path: _link(path, store)))
+    encoded = msgspec.json.encode(record, enc_hook=lambda path: _link(path, store))
+    write_marked(store / RECORD, encoded, _is_record, "--store")
     return store / PAGE
 
 
-def _must_be_own(store: Path) -> None:
-    """Raises FileExistsError if a file of the user's has the name of the page or of its record."""
-    page, record = store / PAGE, store / RECORD
-    if page.is_file() and _IN_TITLE not in page.read_bytes():
-        raise _not_replaced(page)
-    if record.is_file() and _read_record(store) is None:
-        raise _not_replaced(record)
+def remove_summary(store: Path) -> None:
+    """Raises OSError."""
+    remove_marked(store / RECORD, _is_record)
+    remove_marked(store / PAGE, _PAGE_MARK)
 
 
-def _not_replaced(path: Path) -> FileExistsError:
-    return FileExistsError(errno.EEXIST, f"torture did not write {path}; move it away, or choose another --store")
+def _is_record(file: Path) -> bool:
+    return _read_record(file.parent) is not None
 
 
 def renew_summary(run: Path) -> list[str]:
@@ -104,6 +102,8 @@ def renew_summary(run: Path) -> list[str]:
                 for outcome in record.outcomes:
                     add_evidence(outcome)
                 write_summary(store, record.outcomes, record.repeat, record.ended)
+            except NotReplaced as error:
+                return [str(error)]
             except OSError as error:
                 return [f"cannot write {store / PAGE}: {error.strerror}"]
             return index_store(store.resolve())

@@ -12,12 +12,16 @@ from harness.files import write_atomically
 
 RECORDED_FILES = ".recorded-files"
 """The paths that the run had when it was stored, separated by NUL. Anything else in its folders is the user's."""
-RUN_ENTRIES = frozenset(
-    {"history", "faults", "decided", "trace", "logs", "assertions", "data", ".unmasked", RECORDED_FILES}
-    | {"plan.json", "env.json", "results.json", "unmasked-checks.json", "history.edn"}
-    | {"sites.json", "search.json", "episodes.jsonl", "reruns.json", "shrink.json", "explanation.json"}
+DERIVED_FILES = frozenset(
+    {"results.json", "history.edn", "explanation.json"}
     | {"report.html", "report.css", "messages.html", "summary.md", "junit.xml", "annotations.txt", "coverage.lcov"}
     | {"timeline.png", "latency.png", "availability.png", "spacetime.png"}
+)
+"""What later commands write into a stored run."""
+RUN_ENTRIES = DERIVED_FILES | (
+    {"history", "faults", "decided", "trace", "logs", "assertions", "data", ".unmasked", RECORDED_FILES}
+    | {"plan.json", "env.json", "unmasked-checks.json", "sites.json", "search.json", "episodes.jsonl"}
+    | {"reruns.json", "shrink.json"}
 )
 """What recording, checking, explaining and reporting write into a run's directory."""
 _DERIVED_RUNS = ("shrunk", "replay")

@@ -16,9 +16,11 @@ import msgspec
 
 from harness.errors import UserError, writing_to
 from harness.files import write_atomically
+from harness.ownership import claim_outputs, containing, has_mark, replace_link
 from harness.record.campaign_database import is_campaign
 from harness.record.own_commit import own_commit
 from harness.record.profile import is_profile
+from harness.record.replacing import DERIVED_FILES, is_recorded_run
 from harness.record.rows import DECIDED_KINDS, AgentEvent, FaultEvent, Operation, RowWriter
 from harness.redaction.arguments import masked_words
 from harness.stored.backend_names import migrated_environment
@@ -27,7 +29,7 @@ from nemesis.plan import Plan
 
 LATEST = "latest"
 INDEX = "index.html"
-_INDEX_TITLE = b"<title>Runs in "
+INDEX_MARK = containing(b"<title>Runs in ", b'http-equiv="Content-Security-Policy"')
 _RUN_NAME = re.compile(r"\d{8}T\d{6}-.+")
 NETWORK = "network"
 """The name under which the trace records message deliveries and losses, in place of a node's name."""
@@ -58,10 +60,7 @@ def store_of(directory: Path) -> Path | None:
 
 def is_own_index(page: Path) -> bool:
     """Whether the page exists, and is the index of a store rather than a file of the user's."""
-    try:
-        return _INDEX_TITLE in page.read_bytes()
-    except OSError:
-        return False
+    return has_mark(page, INDEX_MARK)
 
 
 def ensure_writable(directory: Path, option: str = "--store") -> None:
@@ -76,17 +75,9 @@ def ensure_writable(directory: Path, option: str = "--store") -> None:
 
 
 def link_latest(store: Path, directory: Path) -> None:
-    """Point ``store/latest`` at ``directory``, if the file system supports symbolic links and no file has that name."""
-    link = store / LATEST
-    if link.exists() and not link.is_symlink():
-        return
-    scratch = store / f".{LATEST}.{os.getpid()}"
-    try:
-        scratch.unlink(missing_ok=True)
-        scratch.symlink_to(os.path.relpath(directory, store))
-        scratch.replace(link)
-    except OSError:
-        scratch.unlink(missing_ok=True)
+    """Point ``store/latest`` at ``directory``, unless the name is the user's or the file system has no links."""
+    with suppress(OSError):
+        replace_link(store / LATEST, os.path.relpath(directory, store), lambda old: bool(_RUN_NAME.fullmatch(old.name)))
 
 
 def write_plan(directory: Path, plan: Plan) -> Path:
@@ -144,6 +135,14 @@ def find_run(path: Path) -> Path:
     if not (path / "plan.json").is_file():
         raise UserError(f"{path} is not a run directory: it has no plan.json; `torture list` shows the stored runs")
     return path
+
+
+def claim_run(directory: Path) -> None:
+    """Raises NotReplaced if results or reports would replace files in a folder that merely has a plan.json."""
+    has_record = is_recorded_run(directory) or any(directory.glob("*/*.rows"))
+    has_results = has_mark(directory / "results.json", containing(b'"verdict"', b'"checks"'))
+    if not (has_record or has_results or _RUN_NAME.fullmatch(directory.resolve().name)):
+        claim_outputs(directory, sorted(DERIVED_FILES), option="")
 
 
 def load_plan_or_run(path: Path) -> tuple[Plan, Path | None]:

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from pathlib import Path
 
-from harness.files import write_atomically
+from harness.ownership import write_output_with_backup
 from harness.redaction.credentials import PRIVATE_KEY, credentials_in, is_plain_word, private_keys_in
 from harness.redaction.masking import Mask, shell_secrets
 from harness.redaction.provider_tokens import TOKEN, provider_tokens_in
@@ -24,4 +24,4 @@ def write_masked(path: Path, data: bytes, *, command: str = "", files: Iterable[
     for text in (command, data.decode(errors="replace")):
         found = {text[start:end]: name for start, end, name in credentials_in(text)}
         mask.add({value: name for value, name in found.items() if text is command or not is_plain_word(value)})
-    write_atomically(path, mask.data(data))
+    write_output_with_backup(path, mask.data(data))

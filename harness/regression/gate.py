@@ -21,6 +21,7 @@ from msgspec.structs import replace
 from harness.campaigns.tasks import LITTLE_MEMORY
 from harness.errors import HarnessFault, UserError
 from harness.failures.reproducing.backend_choice import deterministic_backend
+from harness.ownership import claim_marked, containing, write_generated, write_marked
 from harness.record.figures import Figures, pooled
 from harness.record.store import new_run_directory, write_plan
 from harness.redaction.arguments import masked_words
@@ -99,12 +100,15 @@ def generate_plans() -> list[Plan]:
     return [replace(plan, timing=replace(plan.timing, adaptive=True)) for plan in plans]  # as users get it
 
 
-def write_plans(plans: Sequence[Plan], path: Path) -> None:
-    """One plan per line, omitting defaults."""
+def write_plans(plans: Sequence[Plan], path: Path) -> list[str]:
+    """One plan per line, omitting defaults. Returns warnings. Raises NotReplaced for a file of the user's."""
     default = msgspec.to_builtins(Plan())
     lines = [msgspec.json.encode(without_defaults(msgspec.to_builtins(plan), default)) for plan in plans]
-    path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_bytes(b"\n".join(lines) + b"\n")
+    return write_generated(path, b"\n".join(lines) + b"\n", _begins_with_first_seed, "--plans")
+
+
+def _begins_with_first_seed(path: Path) -> bool:
+    return path.read_bytes().startswith(b'{"seed":%d,' % FIRST_SEED)
 
 
 def read_plans(path: Path, asked: PlanOptions | None = None) -> list[Plan]:
@@ -132,6 +136,15 @@ def salted(plan: Plan, salt: int) -> Plan:
 # -- baseline ---------------------------------------------------------------------------------------------------------
 
 
+_BASELINE_MARK = containing(b'"schema_version"', b'"plans_hash"', b'"figures"')
+"""It also fits the baseline of another version, and one that is damaged by a merge conflict."""
+
+
+def claim_baseline(path: Path) -> None:
+    """Raises NotReplaced if the file exists and is no baseline."""
+    claim_marked(path, _BASELINE_MARK, "--baseline")
+
+
 def write_baseline(
     path: Path,
     plans_hash: str,
@@ -153,8 +166,7 @@ def write_baseline(
     of_system = {"costs": costs, "fit": fit, "reached": reached, "scope": scope}
     head = msgspec.json.encode(fields | {name: value for name, value in of_system.items() if value})
     rows = b",\n".join(msgspec.json.encode(plan_figures) for plan_figures in figures)
-    path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_bytes(head.removesuffix(b"}") + b',"figures":[\n' + rows + b"\n]}\n")
+    write_marked(path, head.removesuffix(b"}") + b',"figures":[\n' + rows + b"\n]}\n", _BASELINE_MARK, "--baseline")
 
 
 def read_baseline(path: Path) -> Baseline:

@@ -95,6 +95,13 @@ def _entry(series: str, commit: Commit | None, values: Sequence[tuple[Finding, f
     return Entry(series, commit.time_s, commit.short, commit.subject, False, readings, python)
 
 
+def is_history(file: Path) -> bool:
+    """A crash may have cut off even the first entry."""
+    start = b'{"series":'
+    content = file.read_bytes()
+    return start in content or start.startswith(content)
+
+
 def add(directory: Path, entries: Iterable[Entry]) -> None:
     for entry in entries:
         state_file.append(directory / FILE, entry)

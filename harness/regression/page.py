@@ -6,17 +6,19 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
+from harness.ownership import containing
 from harness.regression import text
 from harness.regression.history import Entry, entries_of, tracked_findings
 from harness.regression.result import Broken, Finding, GateResult
 from harness.regression.units import change_between, written
-from reports.pages.templating import render, write_page
+from reports.pages.templating import render, write_shared_page
 
 PAGE = "report.html"
 WEEK_S = 7 * 24 * 3600
 MAX_COMMITS = 60
 WIDTH = 220
 HEIGHT = 56
+_MARK = containing(b"<title>Gate: ", b'http-equiv="Content-Security-Policy"')
 MARGIN = 5
 MIN_RANGE = 0.2
 """A chart spans at least this share of its highest value, so that a negligible change looks flat."""
@@ -67,7 +69,8 @@ def write_gate_page(directory: Path, result: GateResult, history: Sequence[Entry
         "date": _date,
         "size": (WIDTH, HEIGHT),
     }
-    write_page(directory / PAGE, render("gate.html.j2", context, scripts=(), index_link="../index.html"))
+    html = render("gate.html.j2", context, scripts=(), index_link="../index.html")
+    write_shared_page(directory / PAGE, html, _MARK, "--store")
     return directory / PAGE
 
 

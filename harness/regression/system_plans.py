@@ -6,12 +6,14 @@ hide a slowdown. The file names neither the system nor its timeouts, so the gate
 file.
 """
 
+import re
 from collections.abc import Collection
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
+from harness.ownership import write_generated
 from harness.runs.system_plan import run_name
 from harness.system_kind import kind_for
 from nemesis.draws import between, stream
@@ -29,10 +31,15 @@ def default_files(system: str) -> tuple[Path, Path]:
     return folder / "plans.jsonl", folder / "metrics.json"
 
 
-def write_system_plans(path: Path, base: Plan, duration_ns: int = DURATION_NS) -> None:
+def write_system_plans(path: Path, base: Plan, duration_ns: int = DURATION_NS) -> list[str]:
+    """Returns warnings. Raises NotReplaced for a file of the user's."""
     lines = [msgspec.json.encode(system_plan(seed, base, duration_ns)) for seed in range(PLANS)]
-    path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_bytes(b"\n".join(lines) + b"\n")
+    return write_generated(path, b"\n".join(lines) + b"\n", _has_generated_seeds, "--plans")
+
+
+def _has_generated_seeds(path: Path) -> bool:
+    lines = path.read_bytes().splitlines()
+    return len(lines) == PLANS and all(re.search(rb'"seed":%d\b' % seed, line) for seed, line in enumerate(lines))
 
 
 def system_plan(seed: int, base: Plan, duration_ns: int, excluded: Collection[str] = ()) -> dict[str, Any]:

@@ -78,6 +78,16 @@ def is_bundle(path: Path) -> bool:
         return file.read(4) == b"PK\x03\x04"
 
 
+def has_manifest(path: Path) -> bool:
+    """Whether the file is certainly a bundle, and not some other zip archive."""
+    try:
+        with zipfile.ZipFile(path) as archive:
+            names = archive.namelist()
+    except _DAMAGE:
+        return False
+    return MANIFEST in names and any(plan in names for plan in PLANS)
+
+
 def unpack_bundle(path: Path) -> Path:
     """Unpack the bundle unless the cache has it, and return its preferred plan. Raises UserError."""
     with path.open("rb") as file:

@@ -14,6 +14,7 @@ from harness.backends.registry import recorded_backend
 from harness.checkers.verdict import assemble, files_in
 from harness.checkers.withholding import withheld
 from harness.errors import UserError
+from harness.ownership import NotReplaced
 from harness.record.excuses import in_one_run
 from harness.record.results import (
     EXIT_CODES,
@@ -26,7 +27,7 @@ from harness.record.results import (
     write_results,
 )
 from harness.record.rows import RecordedRun
-from harness.record.store import INDEX, is_own_index, read_environment
+from harness.record.store import INDEX, claim_run, read_environment
 from harness.runs import early_end
 from harness.runs.disturbances import blames_full_disk
 from harness.runs.garbage import collecting_garbage
@@ -54,6 +55,7 @@ def check_stored_run(directory: Path, warnings: list[str]) -> Results:
 
     If code was refused, nothing is written and the run cannot pass. A stored FAIL stands unless the check is complete.
     """
+    claim_run(directory)
     with refusals() as refused:
         results = _results_of(directory, ())
     if refused:
@@ -198,10 +200,9 @@ def index_store(store: Path) -> list[str]:
     try:
         from reports.pages.index import write_index
 
-        page = store / INDEX
-        if page.exists() and not is_own_index(page):
-            return [f"{page} was not replaced, because torture did not write it; choose another place with --store"]
         write_index(store)
+    except NotReplaced as error:
+        return [str(error)]
     except Exception as error:
         return [f"{store / INDEX} could not be written: {type(error).__name__}: {error}"]
     return []

@@ -4,10 +4,10 @@ from collections import Counter
 from pathlib import Path
 
 from harness.record.results import RANK, Verdict
-from harness.record.store import INDEX, is_own_index
+from harness.record.store import INDEX, INDEX_MARK, is_own_index
 from reports.figures.palette import VERDICT_WORDS
 from reports.listing import entries, overviews
-from reports.pages.templating import render, write_page
+from reports.pages.templating import render, write_shared_page
 
 MAX_RUNS = 2_000
 """Only the newest runs are listed. The page says how many there are."""
@@ -39,5 +39,6 @@ def write_index(store: Path) -> Path:
     }
     index_link = f"../{INDEX}" if is_own_index(store.absolute().parent / INDEX) else ""
     path = store / INDEX
-    write_page(path, render("index.html.j2", context, scripts=("report.js",), index_link=index_link))
+    html = render("index.html.j2", context, scripts=("report.js",), index_link=index_link)
+    write_shared_page(path, html, INDEX_MARK, "--store")
     return path

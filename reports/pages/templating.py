@@ -10,6 +10,7 @@ import hashlib
 import json
 import os
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -19,6 +20,7 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markupsafe import Markup, escape
 
 from harness.files import cache_directory, write_atomically
+from harness.ownership import Mark, NotReplaced, containing, write_marked
 from harness.record.store import INDEX, store_of
 from harness.text.lists import joined
 from harness.text.program import runnable
@@ -32,6 +34,8 @@ from reports.text import failure
 from reports.text.explanation import INEXACT, broken_rule, event_lines, lead_sentences, left_out, place_of
 
 HERE = Path(__file__).parent
+_STYLE_MARK = containing(b".uplot, .uplot *", b"--page: #f7f7f5; --card: #ffffff;")
+"""The style sheet of every release has these."""
 
 
 def render(
@@ -69,9 +73,16 @@ def json_for_page(data: Any) -> str:
 
 
 def write_page(path: Path, html: str) -> None:
-    """Write the page and its style sheet. If the disk is full, raises OSError and leaves the old page."""
+    """Write a run's page and its style sheet. If the disk is full, raises OSError and leaves the old page."""
     write_atomically(path.with_name(PAGE_STYLE), stylesheet().encode())
     write_atomically(path, html.encode())
+
+
+def write_shared_page(path: Path, html: str, mark: Mark, option: str = "") -> None:
+    """Like ``write_page``, in a directory that may have the user's files. Raises NotReplaced if the page is one."""
+    write_marked(path, html.encode(), mark, option)
+    with suppress(NotReplaced):  # the page has its style inline too
+        write_marked(path.with_name(PAGE_STYLE), stylesheet().encode(), _STYLE_MARK)
 
 
 def stylesheet() -> str:

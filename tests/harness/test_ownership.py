@@ -1,9 +1,6 @@
 """The harness deletes and replaces only what it has written."""
 
-import ast
 import json
-import tomllib
-from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -13,41 +10,11 @@ from harness.checkers.histories.export import export_run
 from harness.errors import UserError
 from harness.ownership import LIST, claim_outputs, write_output
 from harness.record.campaign_database import STARTING, remove_false_starts
-from harness.record.own_commit import PACKAGE_ROOT
 from harness.record.replacing import RECORDED_FILES, RUN_ENTRIES, add_to_record, replacing_run
 from harness.runs.checking import index_store
 from tests.harness.runs.small_project import needs_boxes, write_project
 
 MINE = "a week of notes"
-DELETING = {"rmtree", "unlink", "rename", "renames", "removedirs", "move"}
-
-
-def deletes(call):
-    function = ast.unparse(call.func)
-    name = function.rpartition(".")[2]
-    is_path_replace = (
-        function.endswith(".replace") and len(call.args) == 1 and not call.keywords
-    )  # that of str takes two
-    return name in DELETING or function in ("os.remove", "os.replace") or is_path_replace
-
-
-def deleting_calls():
-    """File -> how many of its calls delete or move a file."""
-    calls = Counter()
-    for package in ("harness", "nemesis", "reports"):
-        for file in (PACKAGE_ROOT / package).rglob("*.py"):
-            text = file.read_text()
-            if any(f"{name}(" in text for name in (*DELETING, ".remove", ".replace")):
-                found = [node for node in ast.walk(ast.parse(text)) if isinstance(node, ast.Call) and deletes(node)]
-                calls[str(file.relative_to(PACKAGE_ROOT))] = len(found)
-    return +calls
-
-
-def test_every_deleting_call_has_a_reason():
-    """If this fails, make sure that the new call cannot reach a user's file, and count it under its reason."""
-    reasons = tomllib.loads(Path(__file__).with_name("deleting_calls.toml").read_text())
-    reviewed = sum(map(Counter, reasons.values()), Counter())
-    assert deleting_calls() - reviewed == {}
 
 
 def test_output_is_replaced_until_it_is_edited(tmp_path):

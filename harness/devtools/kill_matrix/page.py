@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from statistics import geometric_mean
 
+from harness.ownership import containing
 from harness.paxos.mutation.override_calls import sentence
 from harness.paxos.mutation.state import bare
 from harness.paxos.mutation.summary import MatrixRow
@@ -153,7 +154,9 @@ def _strategy_row(name: str, rows: Sequence[MatrixRow]) -> StrategyRow:
 
 
 def write_page(rows: Sequence[MatrixRow], path: Path) -> Path:
-    templating.write_page(path, kill_matrix_html(kill_matrix(rows)))
+    """Raises NotReplaced if the user has a file of that name."""
+    mark = containing(b"<title>The kill matrix</title>", b'http-equiv="Content-Security-Policy"')
+    templating.write_shared_page(path, kill_matrix_html(kill_matrix(rows)), mark)
     return path
 
 

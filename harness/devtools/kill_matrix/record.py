@@ -5,6 +5,7 @@ from pathlib import Path
 import msgspec
 
 from harness.errors import UserError
+from harness.ownership import decoding_as, write_marked
 from harness.paxos.mutation.summary import MatrixResult, MatrixRow
 from harness.paxos.mutation.trial import short_code
 from harness.record.own_commit import own_version
@@ -39,7 +40,7 @@ def write_recorded(result: MatrixResult, path: Path, before: Recorded | None = N
     codes = {code for row in ordered for code in row.codes}
     measured_by = {code: version for code, version in versions.items() if code in codes}
     encoded = msgspec.json.encode(Recorded(schema_version=1, rows=tuple(ordered), measured_by=measured_by))
-    path.write_bytes(msgspec.json.format(encoded, indent=1) + b"\n")
+    write_marked(path, msgspec.json.format(encoded, indent=1) + b"\n", decoding_as(Recorded))
 
 
 def read_recorded(path: Path) -> Recorded:

@@ -9,6 +9,8 @@ from msgspec.structs import replace
 from harness.errors import UserError, writing_to
 from harness.failures.bundles.trial import CannotTry, Failure
 from harness.failures.bundles.writing import Bundle, BundleWriter
+from harness.ownership import move_to_marked
+from harness.runs.bundle_file import has_manifest
 
 ROUNDS_MAX = 5
 """A trial stops at the first file that is missing, so finding several takes several."""
@@ -24,7 +26,7 @@ def publish(run: Path, added: Sequence[Path], out: Path, with_images: bool, with
         draft = Path(scratch.name, out.name)
         bundle = _write_and_try(run, shrunk, list(added), draft, with_images, with_trial)
         with writing_to(out, "--out"):
-            draft.replace(out)
+            move_to_marked(draft, out, has_manifest, "--out")
     return replace(bundle, file=str(out))
 
 

@@ -72,6 +72,7 @@ def test_a_baseline_is_written_and_the_same_code_passes_it(torture: Torture, tmp
     assert "7 of 7 plans ran exactly as in the base" in torture.out
     assert {path.name for path in (tmp_path / "store" / "gate").iterdir()} == {
         "gate.json", "summary.md", "junit.xml", "compare.png", "history.jsonl", "report.html", "report.css",
+        ".torture-written",
     }  # fmt: skip
 
 

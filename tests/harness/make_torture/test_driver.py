@@ -84,7 +84,7 @@ def test_page_that_cannot_be_written_leaves_the_verdict_and_the_reports(tmp_path
     assert driver.make_torture(1, words()) == 0
 
     printed = capsys.readouterr().out
-    assert "cannot write store/summary.html" in printed
+    assert "store/summary.html was not replaced" in printed
     assert printed.count("own.html") == 4
 
 

@@ -14,6 +14,7 @@ from PIL.PngImagePlugin import PngInfo
 from harness.make_torture.outcome import Outcome, add_evidence
 from harness.make_torture.page import write_summary
 from harness.make_torture.screen import STATUSES
+from harness.ownership import NotReplaced
 from harness.record.results import SHRINK_FACTS, SHRUNK_RUN, read_results
 from reports.figures.picture_header import HEADER_ROWS
 from reports.text.failure import statement
@@ -40,7 +41,7 @@ def test_only_an_earlier_summary_is_replaced(name, tmp_path):
     for _ in range(2):
         write_summary(tmp_path, outcomes, "make torture")
     (tmp_path / name).write_text("{}")
-    with pytest.raises(FileExistsError, match=name):
+    with pytest.raises(NotReplaced, match=name):
         write_summary(tmp_path, outcomes, "make torture")
     assert (tmp_path / name).read_text() == "{}"
 

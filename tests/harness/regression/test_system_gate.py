@@ -11,6 +11,7 @@ import pytest
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.cli import main
 from harness.examples import my_store
+from harness.ownership import LIST
 from harness.record.figures import Figures
 from harness.regression.gate import load_options
 from harness.regression.measure import Measured
@@ -80,7 +81,7 @@ def test_current_system_file_is_compared_with_its_baseline(gate: Gate) -> None:
     file = Path("my_store.py")
     assert "--write-baseline" in gate()["error"]
     assert gate("--write-baseline", "--salts", "1")["exit_code"] == 0
-    assert {path.name for path in Path("baselines/my_store").iterdir()} == {"plans.jsonl", "metrics.json"}
+    assert {path.name for path in Path("baselines/my_store").iterdir()} == {"plans.jsonl", "metrics.json", LIST}
     assert gate()["exit_code"] == 0
     assert gate("--duration", "20s")["exit_code"] == gate("--mutant", "P01")["exit_code"] == 2
     file.write_text(file.read_text() + "\nMyStore.operation_timeout_s = 3.0\n")

@@ -1,16 +1,18 @@
 """The best plan of an unfinished `torture shrink`, from which the same command resumes."""
 
 import hashlib
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
 
 from harness.failures.reproducing.runner import Attempt, Runner, discard_record
-from harness.files import write_atomically
+from harness.ownership import NotReplaced, containing, has_mark, remove_marked, write_marked
 from nemesis.plan import Plan, encode_plan
 from nemesis.plan.reproducer import Symptom
 
 CHECKPOINT = "shrink-checkpoint.json"
+_MARK = containing(b'{"origin":"', b',"best":{')
 
 
 class _Saved(msgspec.Struct, frozen=True):
@@ -28,10 +30,12 @@ class ShrinkCheckpoint:
         self._runner = runner
 
     def save(self, best: Plan, failure: Attempt) -> None:
-        write_atomically(self._path, msgspec.json.encode(_Saved(self._origin, best, failure.failures[0].symptom)))
+        saved = _Saved(self._origin, best, failure.failures[0].symptom)
+        with suppress(NotReplaced):  # an interrupted shrink then starts again
+            write_marked(self._path, msgspec.json.encode(saved), _MARK)
 
     def exists(self) -> bool:
-        return self._path.is_file()
+        return has_mark(self._path, _MARK)
 
     def resume(self, scratch: Path) -> tuple[Plan, Attempt] | None:
         """The saved plan and a new run of it; None if there is no such plan, or if it no longer fails in that way."""
@@ -50,4 +54,4 @@ class ShrinkCheckpoint:
         return None
 
     def remove(self) -> None:
-        self._path.unlink(missing_ok=True)
+        remove_marked(self._path, _MARK)

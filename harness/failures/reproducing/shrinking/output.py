@@ -7,7 +7,7 @@ import msgspec
 from harness.errors import UserError
 from harness.failures.reproducing.runner import Attempt, runner_for
 from harness.failures.reproducing.shrinking.result import ShrinkResult
-from harness.ownership import claim_outputs, not_replaced, write_output
+from harness.ownership import NotReplaced, claim_outputs, write_output
 from harness.record.replacing import can_hold_run, is_recorded_run, replacing_run
 from harness.record.results import SHRINK_FACTS, SHRUNK_PLAN, SHRUNK_RUN, ShrinkFacts
 from harness.stored.plans import encode_recorded
@@ -20,7 +20,7 @@ def claim_shrunk_files(directory: Path, source: Path | None) -> list[str]:
     """Raises UserError if the results would replace a file of the user's, or the input ``source``. Returns warnings."""
     run = directory / SHRUNK_RUN
     if not can_hold_run(run):
-        raise not_replaced(run, "--out")
+        raise NotReplaced(run, "--out")
     if source is not None and source.resolve().is_relative_to(run.resolve()):
         raise UserError(f"the result would replace {run}, which holds the input; choose another place with --out")
     holds_results = is_recorded_run(directory) or is_recorded_run(run)
