@@ -32,8 +32,6 @@ ACCIDENTS := tests/harness/campaigns/test_accidents.py
 GUIDES := tests/journeys/test_guides.py
 # It forks thousands of nodes, which is slow in a process that other tests have made large.
 LIBRARY := tests/paxos_impl/process/test_nothing_is_lost.py
-# Rates depend on the machine, so `make nightly` measures the search beside that of version 0.2.
-EARLIER_SEARCH := 4b189b24
 SHORT := --duration 350ms --settle 1300ms --clients 3 --rate 60 --keys 2
 # The log names each test as it ends, in case the part is stopped, and lists the slowest.
 NIGHTLY_TESTS = $(BIN)/pytest -v --durations 40 -n $$(($(JOBS) + 1)) --dist worksteal -m nightly
@@ -225,9 +223,10 @@ nightly-guides: servers
 nightly-library:
 	@$(NIGHTLY_TESTS) $(LIBRARY)
 
+# Rates depend on the machine, so this measures the search beside that of the last release.
 nightly-search:
 	@rm -rf store/nightly/search
-	@$(BIN)/python -m benchmarks.search compare --before $(EARLIER_SEARCH) --at-least 0.25 --out store/nightly/search
+	@$(BIN)/python -m benchmarks.search compare --before "$$(tail -n 1 .last-release)" --at-least 0.5 --out store/nightly/search
 
 nightly-growth:
 	@$(BIN)/python -m benchmarks.growth

@@ -21,7 +21,6 @@ LISTS = (
 IN_DOCSTRING = re.compile(r"``((?:\w+/)+\w+\.py)``")
 """It may leave out the outer folders. A name without any folder is often that of a user's file."""
 IN_LIST = re.compile(rf"(?<![\w/.-])(?:{'|'.join(FOLDERS)})/[\w/]+(?:\.py\b|/(?=[\"\s]))")
-OF_OLD_RELEASES = {"harness/backends/ipc/"}
 
 
 @cache
@@ -53,9 +52,7 @@ def test_files_named_in_docstrings_exist():
 def test_files_named_in_lists_exist(pattern):
     lists = [path for path in PACKAGE_ROOT.glob(pattern) if path.is_file()]
     assert lists, f"correct {pattern} in LISTS"
-    named = [
-        (path, name) for path in lists for name in IN_LIST.findall(path.read_text()) if name not in OF_OLD_RELEASES
-    ]
+    named = [(path, name) for path in lists for name in IN_LIST.findall(path.read_text())]
     stale = [advice(path, name) for path, name in named if not exists_for(path, name)]
     assert not stale, "\n".join(stale)
 

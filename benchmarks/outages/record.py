@@ -1,6 +1,6 @@
 """Simulates the fault episodes of `make torture`, and records them: `python record.py DIRECTORY SEED...`.
 
-This file runs with the code of the measured revision, so it may only use names that 59b63bc1 has.
+This file runs with the code of the measured revision, so it may only use names that version 0.6 has.
 """
 
 import shutil
@@ -14,7 +14,6 @@ from harness.paxos.backends.simulated.simulation import Simulation
 from harness.paxos.planning import real_time_tasks
 from harness.record.store import write_plan, write_rows
 from nemesis.plan import SECOND, Plan
-from nemesis.strategies import torture
 from paxos_impl.messages import AnyMessage, PreVote
 
 DURATION_NS = 50 * SECOND
@@ -27,8 +26,6 @@ ONLY_SIMULATED = ("told_", "sync_")
 def plan_of(seed: int) -> Plan:
     plan = real_time_tasks({"duration_ns": DURATION_NS})(seed).plan
     assert plan is not None
-    if hasattr(torture, "with_episodes_only"):  # up to 0.5.0, the strategy generated nothing else
-        plan = torture.with_episodes_only(plan)
     return replace(plan, disk=replace(plan.disk, sync_blocks=True), settle_ns=SETTLE_NS, final_power_cut=False)
 
 

@@ -100,26 +100,14 @@ def check_odds(plan: Plan, retests: int, trials_wanted: int, jobs: int, scratch:
 
 def time_retest(plan: Plan, system: str, source: Path, scratch: Path) -> str:
     """Run the command of the release in ``source``. Returns its processor time, with that of all its descendants."""
-    written = json.loads(encode_plan(plan))
-    if source != ROOT:
-        _remove_newer_fields(written)
     file = scratch / "shrunk.json"
-    file.write_text(json.dumps(written))
+    file.write_bytes(encode_plan(plan))
     options = ["--system", system, "--jobs", "1", "--store", str(scratch), "--json"]
     package = "search" if (source / "harness/search").is_dir() else "reproducing"
     command = ["-c", TIMED_COMMAND.format(package=package), "retest", str(file), *options]
     done = run_python(source, command, capture_output=True)
     (result,) = json.loads(done.stdout)["plans"]
     return f"{float(done.stderr.split()[-1]):.1f} s, {result['variations']}, {result['verdict']}"
-
-
-def _remove_newer_fields(written: dict[str, Any]) -> None:
-    """Release 4b189b24 rejects a plan that has them."""
-    reproducer = written["reproducer"]
-    del reproducer["build"], reproducer["packs"]
-    for symptom in reproducer["symptoms"]:
-        symptom.pop("version", None)
-        symptom.pop("former", None)
 
 
 def rates_text(plan: Plan) -> str:

@@ -8,7 +8,6 @@ from typing import NamedTuple, NoReturn
 import msgspec
 
 from harness.paxos.gate.scenarios import REAL_CHECKS, SIMULATED, CostScenario
-from harness.paxos.gate.sources import IPC
 from harness.paxos.meters import requests
 from harness.paxos.meters.requests import AnyCheck, Check
 from harness.regression.aim import Choice
@@ -57,7 +56,7 @@ _TOURS = {
 
 _TCP = ("paxos_impl/process/tcp/", "paxos_impl/__main__.py")
 _LIBRARY_API = ("paxos_impl/process/clients/", "paxos_impl/process/cluster.py", "paxos_impl/settings.py")
-_PROCESS_BACKEND = (*IPC, "harness/paxos/backends/processes/")
+_PROCESS_BACKEND = ("harness/ipc/", "harness/paxos/backends/processes/")
 _REAL_ONLY = ("paxos_impl/process/", "paxos_impl/ipc/", *_TCP, *_LIBRARY_API, *_PROCESS_BACKEND)
 
 

@@ -10,7 +10,7 @@ from nemesis.plan import Plan
 
 
 def figures_from(plan: Plan, observed: Observed) -> Figures:
-    unstarted = count_unstarted(observed.unstarted or [], observed.healed_ns)
+    unstarted = count_unstarted(observed.unstarted, observed.healed_ns)
     figures = figures_of(plan, observed.history, observed.faults, observed.healed_ns, unstarted)
     return replace(
         figures, messages=observed.messages, decisions=observed.decisions, wanted=figures.wanted + observed.shed

@@ -52,10 +52,9 @@ class RecoveryStage:
             self._session.notes.append(f"{some} entered no changed function, and so were not run on the base")
 
     def figures(self, revision: Revision, index: int) -> Figures | None:
-        """Run one plan on a third revision. None if the result cannot be compared with the head's."""
+        """Run one plan on a third revision. None if the run did not end."""
         request = self._request(index)
-        run = (request, revision.ask(request).value)
-        return _figures([run]) if _notes_unstarted(run) else None
+        return _figures([(request, revision.ask(request).value)])
 
     def _request(self, index: int) -> Check:
         return Check(plan=self._plans[index], observe=True)
@@ -69,7 +68,7 @@ class RecoveryStage:
                 session.count_run(f"stored plan {index + 1}", request, outcome)
             self._unaffected += base is head
             before = self._baseline.figures[index] if self._baseline else _figures(base)
-            after = _figures(head, with_unstarted=all(map(_notes_unstarted, base)))
+            after = _figures(head)
             yield index, None if before is None or after is None else (before, after)
 
     def _run(self, index: int) -> tuple[Outcomes, Outcomes]:
@@ -87,18 +86,11 @@ class RecoveryStage:
         return [(one, base.ask(one).value) for one in requests], head
 
 
-def _notes_unstarted(run: tuple[Check, Checked | Failed]) -> bool:
-    """If the base is too old to count the operations that never began, the head must not count them either."""
-    _, outcome = run
-    return isinstance(outcome, Checked) and outcome.observed is not None and outcome.observed.unstarted is not None
-
-
-def _figures(outcomes: Outcomes, *, with_unstarted: bool = True) -> Figures | None:
+def _figures(outcomes: Outcomes) -> Figures | None:
     """None if a run did not end."""
     figures = []
     for request, outcome in outcomes:
         if isinstance(outcome, Failed) or outcome.observed is None:
             return None
-        observed = outcome.observed if with_unstarted else replace(outcome.observed, unstarted=None)
-        figures.append(figures_from(decode_plan(request.plan), observed))
+        figures.append(figures_from(decode_plan(request.plan), outcome.observed))
     return pooled(figures)

@@ -14,8 +14,6 @@ from harness.regression.repository import Repository
 PACKAGES = ("harness", "nemesis", "paxos_impl", "reports")
 SYSTEM = "paxos_impl/"
 """The code that agents and clients run. The search aims at its changed lines."""
-IPC = ("harness/ipc/", "harness/backends/ipc/")
-"""The second is the path in version 0.4, whose commits can be judged too."""
 PINNED_VERSIONS = "constraints.txt"
 UNUSED = ("paxos_impl/mutants/",)
 ABOVE_RUNS = (

@@ -2,7 +2,7 @@
 
 The gate copies this package into its checkout of each revision. So all revisions are measured by the same code, while
 each runs in its own simulator and with its own defaults. That works only if this package imports nothing but itself and
-names that version 0.3 has, and knows no internals of ``paxos_impl``.
+names that version 0.6 has, and knows no internals of ``paxos_impl``.
 
 Rules
 * crash/start: the changed code can be loaded and started.

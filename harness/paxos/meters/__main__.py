@@ -21,7 +21,6 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-import paxos_impl
 from harness.paxos.meters import (
     files_contract,
     hits,
@@ -40,6 +39,7 @@ from harness.paxos.meters.requests import Check, Checked, Failed, Measure, Reque
 from harness.paxos.meters.variations import varied
 from nemesis.plan import Plan, encode_plan
 from nemesis.strategies import generate
+lazy from harness.paxos.meters import tour
 
 PROCESSOR_LIMIT_S = 60
 ORDERS_LIMIT_S = 15
@@ -147,10 +147,6 @@ def _answer(request: Request) -> object:
 
 
 def _tour(request: requests.CheckTour) -> Checked:
-    if not all(hasattr(paxos_impl, name) for name in ("Admin", "connect_async", "read_only")):
-        return Checked(runs=0)
-    from harness.paxos.meters import tour
-
     signal.alarm(WAIT_LIMIT_S)
     return tour.check(request)
 

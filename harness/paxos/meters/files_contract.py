@@ -10,13 +10,12 @@ import stat
 import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from importlib import import_module
 from pathlib import Path
 from typing import Any
 from unittest import mock
 
-import paxos_impl
 from harness.paxos.meters.requests import Checked
+lazy from paxos_impl.process.files import DirectoryFiles
 
 SEQUENCES = 40
 STEPS = 40
@@ -148,12 +147,9 @@ def _syncs_go_to(disk: _Disk) -> Iterator[None]:
 
 
 def check(store: str, first_seed: int = 0) -> Checked:
-    if not hasattr(paxos_impl, "Cluster"):
-        return Checked(runs=0)
-    open_files = import_module("paxos_impl.process.files").DirectoryFiles  # version 0.3 lacks this module
     for seed in range(first_seed, first_seed + SEQUENCES):
         with tempfile.TemporaryDirectory(dir=store) as directory:
-            sequence = _Sequence(open_files, Path(directory), seed)
+            sequence = _Sequence(DirectoryFiles, Path(directory), seed)
             try:
                 with _syncs_go_to(sequence.disk):
                     sequence.run()

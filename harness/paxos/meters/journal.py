@@ -5,7 +5,7 @@ from typing import Any
 import paxos_impl
 
 
-class Journal:
+class Journal(paxos_impl.StateMachine):
     """The result of an append is its position."""
 
     def __init__(self) -> None:

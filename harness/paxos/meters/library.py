@@ -42,8 +42,6 @@ class _Broken(Exception):
 
 
 def check(request: CheckLibrary) -> Checked:
-    if not hasattr(paxos_impl, "serve" if request.over_tcp else "Cluster"):
-        return Checked(runs=0)
     run = _Run(request)
     try:
         run.run()
@@ -70,9 +68,8 @@ class _Run:
         """Raises _Broken or NodeFailed."""
         request = self._request
         host: Any = partial(TcpCluster, proxy_seed=request.seed) if request.over_tcp else paxos_impl.Cluster
-        machine = type("Journal", (Journal, paxos_impl.StateMachine), {})  # older revisions lack the base class
         settings = paxos_impl.Settings(snapshot_every=self._dice.choice((10, 10, 1000)))
-        start = partial(host, machine, directory=tempfile.mkdtemp(dir=request.store), settings=settings)
+        start = partial(host, Journal, directory=tempfile.mkdtemp(dir=request.store), settings=settings)
         with start() as self._cluster:
             self._must_serve("at the start")
             sockets = self._cluster.sockets() if request.over_tcp else {}

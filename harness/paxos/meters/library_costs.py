@@ -22,9 +22,10 @@ from harness.paxos.meters import requests
 from harness.paxos.meters.calls import SYSTEM, count_calls
 from harness.paxos.meters.memory import always_growing, growth, kept_bytes, longest_collections
 from harness.paxos.meters.real_agent import count_syncs_and_sleeps, open_files
-from harness.paxos.meters.requests import Failed, MeasureLibrary, Sample
+from harness.paxos.meters.requests import MeasureLibrary, Sample
 from harness.paxos.meters.tcp_cluster import TcpCluster
 from harness.paxos.meters.work import work_done
+lazy from harness.paxos.meters.warehouse import Warehouse
 
 TIMEOUT_S = 20.0
 KEYS = 50
@@ -119,12 +120,8 @@ def _roots_above(frame: FrameType | None) -> list[object]:
     return roots
 
 
-def measure(request: MeasureLibrary) -> Sample | Failed:
-    if not hasattr(paxos_impl, "serve"):
-        return Failed("harness/unmeasured", "it has no library")
-    if request.own_class and not hasattr(paxos_impl, "read_only"):
-        return Failed("harness/unmeasured", "it has no typed classes")
-    machine = _own_class() if request.own_class else paxos_impl.KeyValueStore
+def measure(request: MeasureLibrary) -> Sample:
+    machine = Warehouse if request.own_class else paxos_impl.KeyValueStore
     host: Any = TcpCluster if request.over_tcp else paxos_impl.Cluster
     settings = paxos_impl.Settings(snapshot_every=40)
     reports = Path(tempfile.mkdtemp(dir=request.store))
@@ -148,12 +145,6 @@ def measure(request: MeasureLibrary) -> Sample | Failed:
     if requests.GROWING in sample:
         sample[requests.GROWING] = dict.fromkeys(sample[requests.GROWING], 1.0)  # in any number of processes
     return sample | {requests.MEDIAN: {"": median(latencies_ns)}, requests.MEAN: {"": fmean(latencies_ns)}}
-
-
-def _own_class() -> Any:
-    from harness.paxos.meters.warehouse import Warehouse  # older revisions cannot import it
-
-    return Warehouse
 
 
 def _slow_down_syncs(delay_ns: int) -> None:

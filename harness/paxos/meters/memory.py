@@ -10,8 +10,6 @@ from itertools import pairwise
 import msgspec
 
 _CODE = (type, types.ModuleType, types.FunctionType, types.MethodType, types.BuiltinFunctionType, types.FrameType)
-_OLD_QUEUES = "harness.ipc.seq_queue"
-"""In version 0.3 the agents' queues, with their buffers, were part of the harness."""
 
 
 def kept_bytes(roots: Iterable[object]) -> Counter[str]:
@@ -47,7 +45,7 @@ def _reachable(roots: Iterable[object]) -> Iterator[tuple[str, object]]:
             continue
         kind = type(one)
         module = kind.__module__
-        if module.startswith(("harness", "nemesis")) and module != _OLD_QUEUES:
+        if module.startswith(("harness", "nemesis")):
             continue
         seen.add(id(one))
         yield holder, one

@@ -186,8 +186,8 @@ class Observed(msgspec.Struct, frozen=True):
     """The slots that some learner had learned by then."""
     shed: int
     """The operations that the load generator dropped."""
-    unstarted: list[FaultEvent] | None
-    """The notes about operations that were due but never began. None in a revision that has no such notes."""
+    unstarted: list[FaultEvent]
+    """The notes about operations that were due but never began."""
 
 
 class Checked(msgspec.Struct, frozen=True):

@@ -46,8 +46,7 @@ def observe(plan: Plan) -> tuple[SimulatedRun, Observed]:
     observer = simulation.observer
     decisions = sum(chosen.time_ns <= run.healed_ns for chosen in observer.ledger.log.values())
     shed = simulation.clients.shed
-    unstarted = getattr(run, "unstarted", None)
-    return run, Observed(observer.history, run.faults, run.healed_ns, messages, decisions, shed, unstarted)
+    return run, Observed(observer.history, run.faults, run.healed_ns, messages, decisions, shed, run.unstarted)
 
 
 class _Finished(BaseException):

@@ -113,9 +113,7 @@ class TcpCluster:
 
     def _start(self, name: str, *, join: bool = False) -> None:
         founders = [self.addresses[founder] for founder in NODES]
-        options = {"settings": self._settings, "listen": self._own_addresses[name]}
-        if join or name not in NODES:
-            options["join"] = True  # older revisions lack the parameter
+        options = {"settings": self._settings, "listen": self._own_addresses[name], "join": join or name not in NODES}
         self.processes[name] = multiprocessing.get_context("fork").Process(
             target=_serve,
             args=(self._log_of(name), self.machine, self.addresses[name], founders, self._directory / name),

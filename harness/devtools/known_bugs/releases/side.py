@@ -53,8 +53,6 @@ class Side:
         commit = repository.commit(revision)
         tree = STORE.resolve() / "trees" / commit.short  # it stays, because the kept runs refer to its files
         check_out(repository, commit, tree)
-        if not (tree / "harness/campaigns/ledger.py").is_file():
-            raise UserError(f"{revision} is too old for this benchmark; choose 0.4.0 or a later revision")
         return cls(tree, commit.short, code_hash(tree), strategy)
 
     def directory(self, release: Release) -> Path:
