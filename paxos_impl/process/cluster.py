@@ -137,12 +137,15 @@ class Cluster:
         process.join()
 
     def restart(self, name: str) -> None:
-        """Kill a node if it runs, start it again, and wait until it has read its log. Raises NodeFailed.
+        """Kill a node if it runs, start it again, and wait until it has read its log. Raises NodeFailed or SetupError.
 
         A replica whose directory was deleted gets the state from the others, and votes again once they have readmitted it.
         """
         check_open(self._attach)
         self.kill(name)
+        running = [process for process in self.processes.values() if process.is_alive()]
+        if len(running) <= len(self.processes) // 2:
+            check_directory(self._parts, self._configs[name], self._directory / name)  # no majority could correct it
         self._reports.forget(name)
         self._start([name])
 
@@ -191,9 +194,8 @@ class Cluster:
                         f"{self._directory} holds the nodes {', '.join(identity.agents)}, not {', '.join(names)}; "
                         "use the earlier nodes and separate_roles, or another directory"
                     )
-            acceptors = [self._directory / name for name in names if self._configs[name].role == "acceptor"]
             for name, config in self._configs.items():
-                check_directory(self._parts, config, self._directory / name, acceptors)
+                check_directory(self._parts, config, self._directory / name, [self._directory / one for one in names])
             has_run = any(identity and identity.incarnation for identity in identities)
             for name in names:
                 open_identity(self._directory / name, LOCAL_CLUSTER, name, names, rejoin=has_run)

@@ -22,8 +22,6 @@ LOG_LINES = {
     "these arguments, and restart the nodes",
     "snapshot_unfaithful": "keeps its log, because a snapshot would lose data: {extra}. "
     "Correct the class, or list an attribute that is not state in its transient_attributes",
-    "awaits_leader": "was killed and now runs changed code, so it does not lead until {extra[0]} has checked the last "
-    "commands. If that node is lost, start the earlier code once, or start with --accept-replay {extra[1]}",
     "memory_lost": "will not vote until it is readmitted, because {extra}",
     "rejoined": "was readmitted, and votes from slot {slot} on",
     "checkpoint_failed": "could not write a snapshot, and will try again later: {extra}",

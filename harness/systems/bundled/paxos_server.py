@@ -83,7 +83,8 @@ class PaxosServer(System):
         return [[*self.command(node, cluster), *self.arguments, "--init"]]
 
     def environment(self, node: Node, cluster: Cluster) -> dict[str, str]:
-        return {"PAXOS_SECRET": SECRET, "SSLKEYLOGFILE": KEY_LOG}
+        """Different hash seeds expose a command that depends on the order of a set."""
+        return {"PAXOS_SECRET": SECRET, "SSLKEYLOGFILE": KEY_LOG, "PYTHONHASHSEED": "random"}
 
     def connect(self, node: Node, cluster: Cluster) -> Client:
         planned_s = self._planned_load.operation_timeout_s or self.operation_timeout_s

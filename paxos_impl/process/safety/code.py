@@ -10,7 +10,7 @@ from typing import Self
 
 from paxos_impl.errors import SetupError
 from paxos_impl.library.stores import CallStore, HistoryDiffers, make_store
-from paxos_impl.process.safety.sources import imported_sources
+from paxos_impl.process.safety.inputs import Inputs
 from paxos_impl.runtime.context import Context
 from paxos_impl.state.kv import KeyValueStore
 from paxos_impl.state_machine import StateMachine
@@ -24,7 +24,7 @@ class Code:
     former_names: tuple[str, ...]
     version: int
     digest: str
-    """A checksum of the class's source files and constants, then one of the project's files that they import, if any."""
+    """A checksum of the class's source files and constants, then one of the other code that it uses."""
     is_built_in: bool
     """The library's own store is tested with the library, so its snapshots and its replay are not checked."""
 
@@ -45,9 +45,12 @@ class Code:
     def names(self) -> tuple[str, ...]:
         return (self.name, *self.former_names)
 
-    def has_digest(self, digest: str) -> bool:
-        """Whether a stored digest is this code's. Earlier releases stored only the first checksum."""
-        return digest in (self.digest, self.digest[:8])
+    def has_files(self, digest: str) -> bool:
+        """Whether the code with that digest had this class's own source files."""
+        return digest[:8] == self.digest[:8]
+
+    def how_to_overrule(self) -> str:
+        return f'To change history, start with --accept-replay {self.digest} or Settings(accept_replay="{self.digest}")'
 
     def check_continues(self, name: str, version: int) -> None:
         """Raises HistoryDiffers unless this code may continue a state of that class and version."""
@@ -89,17 +92,14 @@ def program_of(context: Context) -> Program:
 
 def _digest_of(kind: type) -> str:
     checksum = 0
-    imported: list[bytes] = []
     for base in kind.__mro__:
         if base in StateMachine.__mro__:
             continue
         with suppress(OSError, TypeError):  # the class was typed at a prompt
-            file = Path(inspect.getfile(base))
-            checksum = zlib.crc32(file.read_bytes(), checksum)
-            imported += imported_sources(file, base.__module__)
+            checksum = zlib.crc32(Path(inspect.getfile(base)).read_bytes(), checksum)
         for name, value in vars(base).items():
             if isinstance(value, int | float | str) and not name.startswith("__"):
                 checksum = zlib.crc32(ascii((name, value)).encode(), checksum)
-    if not imported:
+    if kind is KeyValueStore:
         return f"{checksum:08x}"
-    return f"{checksum:08x}{zlib.crc32(b''.join(imported)):08x}"
+    return f"{checksum:08x}{sum(Inputs(kind, follows_loaded=False).code_sums) & 0xFFFF_FFFF:08x}"

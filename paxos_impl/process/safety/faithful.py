@@ -13,6 +13,7 @@ from paxos_impl.library.attributes import attributes_of as declarations_of
 from paxos_impl.library.stores import STATE_KEY, CallStore, StateMachineError
 from paxos_impl.process.safety.differences import Comparison
 from paxos_impl.process.safety.fingerprints import Fingerprint, sum_attributes, sum_without_order
+from paxos_impl.process.safety.inputs import Inputs
 from paxos_impl.process.safety.outside import OutsideVariables
 from paxos_impl.process.safety.shapes import Shape, attributes_of, plain_attributes_of, shape_of
 from paxos_impl.state.kv import KeyValueStore
@@ -40,7 +41,8 @@ class Examiner:
         self.store = store
         self._make_store = make_store
         self._is_typed = has_typed_state(type(store.machine))
-        self.variables = OutsideVariables(type(store.machine))
+        self.inputs = Inputs(type(store.machine))
+        self.variables = OutsideVariables(type(store.machine), self.inputs.modules)
         make_store()
         self.variables.ignore_changed()  # by the constructor, such as a count of instances
         store.on_new_machine = self._note_initial

@@ -2,8 +2,8 @@
 
 ``history`` has one entry per line, as JSON after its checksum. Damaged lines are skipped, because appends are not synced:
 they survive SIGKILL, but a power cut can lose the latest. That weakens the check of a replay, and loses no data.
-After a clean stop, results and state are recorded up to the node's last vote. After a kill, the state is recorded only at
-its last examination (``snapshots.py``). Exceptions are not compared.
+After a clean stop, results and state are recorded up to the node's last vote. After a kill, the state is recorded at
+its last examination (``snapshots.py``) or quick checksum (``state_sums.py``). Exceptions are not compared.
 
 ``parting-snapshot`` holds the state at the last clean stop. Code with a higher version starts from it, so that it need
 not execute old commands. Other code ignores it, unless the node stopped before the snapshot of an upgrade was durable.
@@ -35,6 +35,8 @@ class Owner(msgspec.Struct, frozen=True, array_like=True, tag="owner"):
     version: int
     digest: str
     """The ``Code.digest`` of the code that ran last."""
+    inputs: dict[str, int] = {}
+    """Its ``Inputs.sums``."""
 
 
 class Results(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="results"):
@@ -43,6 +45,7 @@ class Results(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="resul
     """Identifies the slot's value, because the log may have only a vote for another one."""
     checksum: int
     """Covers all results up to this slot."""
+    state_sum: int | None = None
 
 
 class State(msgspec.Struct, frozen=True, array_like=True, tag="state"):
@@ -97,6 +100,10 @@ class History:
         for line in self.files.read(FILE_NAME).split(b"\n"):
             if content := _unframe(line):
                 yield _decode(content)
+
+    def last_slot_with_state(self) -> int:
+        summed = [slot for slot, entry in self.results.items() if entry.state_sum is not None]
+        return max([*summed, *self.states], default=0)
 
     def set_owner(self, owner: Owner) -> None:
         if owner != self.owner:

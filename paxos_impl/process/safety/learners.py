@@ -1,7 +1,8 @@
 """The library's learners, which record and check the history of their state (``history.py``).
 
 Rules
-* A node that answers clients records a slot's results **before the answers leave**. Others do so within a heartbeat.
+* A node that answers clients records a slot's results **before the answers leave**, with a checksum of the state if the
+  budget allows. Others record the results within a heartbeat.
 * A slot that is executed again must give the recorded results, and the recorded state.
 * Results and states on which the replicas disagreed are no history, so repaired code need not repeat them.
 """
@@ -11,7 +12,6 @@ from contextlib import suppress
 
 from paxos_impl.learning.tally import QuorumTest, Tally
 from paxos_impl.library.attributes import attributes_of
-from paxos_impl.library.calls import has_calls
 from paxos_impl.library.comparing import ComparingLearner, ResultsDiffer, name_operations
 from paxos_impl.library.stores import HistoryDiffers, StateMachineError
 from paxos_impl.messages import Reply, Value
@@ -22,6 +22,7 @@ from paxos_impl.process.safety.peer_states import PeerStates
 from paxos_impl.process.safety.rollout import Rollout
 from paxos_impl.process.safety.slices import SlicingApplier
 from paxos_impl.process.safety.snapshots import CheckedSnapshots
+from paxos_impl.process.safety.state_sums import StateSums
 from paxos_impl.process.safety.versions import (
     COMPARE_STATES,
     EXAMINE,
@@ -53,8 +54,6 @@ class LibraryLearner(ComparingLearner):
         self.program = program_of(context)
         self.code = self.machine.code = self.program.code
         self.history = History(context.log.files)
-        self.awaited_leader: int | None = None
-        """The only node that knows which results of the last commands were acknowledged (``replica.py``)."""
 
     def read_history(self) -> None:
         """Raises HistoryDiffers."""
@@ -83,18 +82,18 @@ class LibraryLearner(ComparingLearner):
         super().on_comparison_due()
 
     def record_owner(self) -> None:
-        if self.awaited_leader is None:
-            self.history.set_owner(Owner(self.machine.name or self.code.name, self.machine.version, self.code.digest))
+        name = self.machine.name or self.code.name
+        self.history.set_owner(Owner(name, self.machine.version, self.code.digest, self.input_sums()))
+
+    def input_sums(self) -> dict[str, int]:
+        return {}
 
     def snapshot_fault(self) -> str:
         return ""
 
     def problems(self) -> list[str]:
         """What an operator should know about this node."""
-        found = [f"got other results than {self.name_of(peer)} {where}" for peer, where in self.differences.items()]
-        if self.awaited_leader is not None:
-            found.append(f"runs changed code, and waits for {self.name_of(self.awaited_leader)} to check it")
-        return found
+        return [f"got other results than {self.name_of(peer)} {where}" for peer, where in self.differences.items()]
 
     def is_confirmed(self, slot: int) -> bool:
         """Whether this node, which has copied the log up to this slot, has built the same state as the members."""
@@ -116,6 +115,9 @@ class CheckingLearner(LibraryLearner):
         self.peers = PeerStates(context, self.learners, self.on_other_state)
         self.rollout = Rollout(context, self.machine, self.snapshots, self.peers)
         self.snapshots.may_replace_log = self.rollout.may_replace_log
+        self.inputs = self.snapshots.examiner.inputs
+        self.state_sums = StateSums()
+        self._has_recorded_owner = False
         self._upgrade_slot = 0
         self.handlers[Reply] = self.on_state_report
         self._reads: set[str] = set()
@@ -131,6 +133,9 @@ class CheckingLearner(LibraryLearner):
 
     def snapshot_fault(self) -> str:
         return self.snapshots.fault
+
+    def input_sums(self) -> dict[str, int]:
+        return self.inputs.sums
 
     def problems(self) -> list[str]:
         found = super().problems()
@@ -163,7 +168,11 @@ class CheckingLearner(LibraryLearner):
         """Returns whether the slot is finished."""
         value = self.chosen.decided[slot]
         answers_clients = self.context.local.answers_clients()
-        if not self.applier.execute_some(slot, value, answers_clients, may_pause):
+        is_finished = self.applier.execute_some(slot, value, answers_clients, may_pause)
+        if (self.inputs.add_new_modules() or not self._has_recorded_owner) and not self.chosen.recovering:
+            self._has_recorded_owner = True
+            self.record_owner()
+        if not is_finished:
             return False
         has_decrees = bool(self.machine.decrees)
         if has_decrees:
@@ -176,10 +185,7 @@ class CheckingLearner(LibraryLearner):
             if self._expected_state is not None and self._expected_state.slot == slot:
                 self.check_state(self._expected_state)
         else:
-            entry = history.results[slot] = Results(slot, identify(value), self.applier.outcomes)
-            history.unwritten.append(entry)
-            if answers_clients:
-                history.flush()
+            self.record_results(slot, value, answers_clients)
         self.on_applied(slot)
         if has_decrees:
             self.record_owner()
@@ -222,10 +228,19 @@ class CheckingLearner(LibraryLearner):
 
     def restore(self, data: bytes) -> None:
         super().restore(data)
-        self.snapshots.restored_bytes = len(data)
+        self.snapshots.restored_bytes = self.state_sums.size_bytes = len(data)
         self.rollout.checked_slot = self.applier.applied
 
     # -- recording ----------------------------------------------------------------------------------------------------
+
+    def record_results(self, slot: int, value: Value, answers_clients: bool) -> None:
+        state_sum = None
+        if answers_clients and not self.snapshots.fault:
+            state_sum = self.state_sums.sum_if_rested(self.machine.store.machine, self.context.now_ns)
+        entry = self.history.results[slot] = Results(slot, identify(value), self.applier.outcomes, state_sum)
+        self.history.unwritten.append(entry)
+        if answers_clients:
+            self.history.flush()
 
     def examine(self) -> None:
         if self.snapshots.examined_slot < self.applier.applied:
@@ -247,6 +262,7 @@ class CheckingLearner(LibraryLearner):
             self.set_timer("examine", max(self.config.heartbeat_ns, self.snapshots.rested_ns - self.context.now_ns))
 
     def record_state(self, slot: int, fingerprint: Fingerprint) -> None:
+        self.state_sums.size_bytes = self.snapshots.size_bytes
         if self._reads and (earlier := self.peers.own.get(slot)):
             path = earlier.differing_path(fingerprint)
             if path is None or earlier.snapshot is None:
@@ -290,8 +306,7 @@ class CheckingLearner(LibraryLearner):
             self.snapshots.cancel()
             self.record_owner()
             self.write_parting_snapshot()
-            if self.awaited_leader is None:
-                self.write_forecast()
+            self.write_forecast()
 
     def write_parting_snapshot(self) -> None:
         slot = self.applier.applied
@@ -337,26 +352,12 @@ class CheckingLearner(LibraryLearner):
             self.rollout.checked_slot = self.applier.applied  # by the trial replay
         self._may_compare_states = self.applier.applied > 0
         self.set_timer("states", 0)
-        self.awaited_leader = self.leader_of_unchecked_votes()
-        if self.awaited_leader is not None:
-            self.trace("awaits_leader", None, 0, None, (self.name_of(self.awaited_leader), self.code.digest))
 
     def is_new_code(self) -> bool:
-        return self.history.owner is not None and not self.code.has_digest(self.history.owner.digest)
-
-    def leader_of_unchecked_votes(self) -> int | None:
-        """If the code has changed: the node that may have acknowledged commands whose results are not recorded here."""
-        history = self.history
-        if not self.is_new_code() or self.program.may_change_history:
-            return None
-        forecast = history.forecast.results if history.forecast else []
-        checked_slot = max([self.snapshots.slot, *history.results, *(entry.slot for entry in forecast)])
-        votes = self.chosen.votes
-        unchecked = [value for slot, (_, value) in votes.items() if slot > checked_slot]
-        if not has_calls(unchecked):
-            return None
-        _, leader = max(ballot for ballot, _ in votes.values())
-        return None if leader == self.node else leader
+        owner = self.history.owner
+        if owner is None:
+            return False
+        return owner.digest != self.code.digest if owner.inputs else not self.code.has_files(owner.digest)
 
     def check_results(self, recorded: Results, value: Value) -> None:
         if recorded.checksum != self.applier.outcomes:
@@ -386,11 +387,11 @@ class CheckingLearner(LibraryLearner):
         return bool(states and self.machine.store.schema) and not states[max(states)].is_faithful
 
     def refusal(self, what: str) -> HistoryDiffers:
-        owner = self.history.owner
-        if owner is not None and self.code.has_digest(owner.digest):
+        if self.history.owner is not None and not self.is_new_code():
             advice = (
-                "Its source is unchanged, so a command depends on the time, random numbers or the order of a set, "
-                "or on a module or setting that has changed, or a read_only method changes the state. Correct that first"
+                "Its source is unchanged, so a command depends on a constant, package, file or environment variable "
+                "that has changed: undo that, and stop the node cleanly before an upgrade. Otherwise it depends on "
+                "the time, random numbers or the order of a set, or a read_only method changes the state"
             )
         elif self.lacks_faithful_snapshot():
             advice = (
@@ -403,8 +404,7 @@ class CheckingLearner(LibraryLearner):
                 "and give the new code a higher code_version. If a type has changed, also convert the state in restore"
             )
         return HistoryDiffers(
-            f"{self.code.name} {what} than when the commands were acknowledged. {advice}. To change history, "
-            f'start with --accept-replay {self.code.digest} or Settings(accept_replay="{self.code.digest}")'
+            f"{self.code.name} {what} than when the commands were acknowledged. {advice}. {self.code.how_to_overrule()}"
         )
 
     # -- disagreeing --------------------------------------------------------------------------------------------------

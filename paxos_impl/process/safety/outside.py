@@ -1,6 +1,7 @@
 """OutsideVariables: notices state that a class keeps in globals or in class attributes, which a snapshot could lose.
 
-It watches every variable of the class's modules, and of those that they import, except other installed packages.
+It watches every variable of the class's modules, of those that they use, and of those that the node loads later, except
+other installed packages.
 """
 
 import copy
@@ -10,31 +11,46 @@ import os
 import pickle
 import site
 import sys
+import threading
+import weakref
 import zlib
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
-from types import FunctionType, ModuleType
+from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
 from paxos_impl.process.safety.shapes import Shape, attributes_of, content_of, shape_of
 
 _LIBRARY = tuple(f"{Path(__file__).parents[3] / name}/" for name in ("paxos_impl", "harness", "nemesis", "reports"))
+_watchers: weakref.WeakSet[OutsideVariables] = weakref.WeakSet()
 
 
 class OutsideVariables:
-    def __init__(self, machine: Any) -> None:
+    def __init__(self, machine: Any, modules: Collection[str] = ()) -> None:
+        self.thread = threading.get_ident()
         self._machine = machine
-        self._installed = _installed_directories(_file_of(machine.__module__))
+        self._is_own = partial(is_own, home=machine.__module__)
+        self._is_data = partial(is_data, home=machine.__module__)
         self._places: dict[str, tuple[Any, str]] = {}
         """The name in reports -> the variable's owner and attribute."""
         self._owners: dict[int, Any] = {}
         self._resources: dict[int, Any] = {}
         """What the first values refer to besides data. It must not be copied."""
-        self._visit(machine)
-        self._first_sums = {name: self._sum(name, self._resources) for name in self._places}
-        self._first_values = self._copies({name: getattr(*place) for name, place in self._places.items()})
+        self._first_sums: dict[str, int] = {}
+        self._first_values: dict[str, Any] = {}
+        self.add(machine, *(sys.modules[name] for name in sorted(modules) if name in sys.modules))
+        _watchers.add(self)
+        _listen_for_modules()
+
+    def add(self, *owners: Any) -> None:
+        """Watch these classes or modules from now on."""
+        for owner in owners:
+            self._visit(owner)
+        new = {name: getattr(*place) for name, place in self._places.items() if name not in self._first_values}
+        self._first_sums |= {name: self._sum(name, self._resources) for name in new}
+        self._first_values |= self._copies(new)
 
     def changed(self) -> list[str]:
         return [name for name, first in self._first_sums.items() if self._sum(name, {}) != first]
@@ -72,9 +88,8 @@ class OutsideVariables:
 
     def _visit(self, owner: Any) -> None:
         module = owner.__name__ if isinstance(owner, ModuleType) else owner.__module__
-        if id(owner) in self._owners or not (
-            self._is_own(module) or (module == "abc" and owner in self._machine.__mro__)
-        ):
+        is_own = owner in self._machine.__mro__ if module == "abc" else self._is_own(module)
+        if id(owner) in self._owners or not is_own:
             return
         self._owners[id(owner)] = owner
         if isinstance(owner, FunctionType):
@@ -101,20 +116,6 @@ class OutsideVariables:
                 name += "'"
             self._places[name] = (owner, attribute)
 
-    def _is_own(self, module: str) -> bool:
-        """Whether it belongs to the class's package, or lies outside the directories of installed ones."""
-        package, _, _ = str(module).partition(".")
-        file = _file_of(module)
-        if package == self._machine.__module__.partition(".")[0]:
-            return not file.startswith(_LIBRARY) and package != "abc"  # which ``type(…)`` names as the module
-        return package not in sys.stdlib_module_names and not file.startswith(_LIBRARY + self._installed)
-
-    def _is_data(self, kind: Any) -> bool:
-        """The objects of other packages, such as loggers and metrics, are not."""
-        if shape_of(kind) is Shape.OBJECT:
-            return kind.__module__ in sys.stdlib_module_names or self._is_own(kind.__module__)
-        return shape_of(kind) is not Shape.OPAQUE
-
     def _sum(self, name: str, resources: dict[int, Any]) -> int:
         """Pickling is only a quick way to read all of a value. Nothing is unpickled."""
         content = io.BytesIO()
@@ -123,8 +124,60 @@ class OutsideVariables:
         return zlib.crc32(content.getbuffer())
 
 
-def _file_of(module: str) -> str:
-    return getattr(sys.modules.get(module), "__file__", None) or ""
+def monitoring_tool() -> int:
+    """Claim an id of ``sys.monitoring``. Debuggers and profilers have the lowest ones."""
+    tool = next(tool for tool in (4, 3, 2, 1, 0) if sys.monitoring.get_tool(tool) is None)
+    sys.monitoring.use_tool_id(tool, __name__)
+    return tool
+
+
+@cache
+def _listen_for_modules() -> None:
+    """A module's first values must be read before the command that has imported it goes on."""
+
+    def on_return(code: CodeType, *_: object) -> Any:
+        if code.co_name != "<module>":
+            return sys.monitoring.DISABLE
+        module = sys.modules.get(sys._getframe(1).f_globals.get("__name__", ""))
+        for watcher in list(_watchers):
+            if isinstance(module, ModuleType) and watcher.thread == threading.get_ident():
+                watcher.add(module)
+        return None
+
+    tool = monitoring_tool()
+    sys.monitoring.register_callback(tool, sys.monitoring.events.PY_RETURN, on_return)
+    sys.monitoring.set_events(tool, sys.monitoring.events.PY_RETURN)
+
+
+def is_standard(module: str) -> bool:
+    """Whether it comes with Python or with the library."""
+    return module.partition(".")[0] in sys.stdlib_module_names or file_of(module).startswith(_LIBRARY)
+
+
+def is_own(module: str, home: str) -> bool:
+    """Whether it is in the package of the module ``home``, or outside the directories of installed packages."""
+    package, _, _ = str(module).partition(".")
+    file = file_of(module)
+    if package in (home.partition(".")[0], "abc"):  # ``type(…)`` names abc as the module of a StateMachine
+        return not file.startswith(_LIBRARY)
+    return not is_standard(str(module)) and not file.startswith(_installed_directories(file_of(home)))
+
+
+def is_data(kind: Any, home: str) -> bool:
+    """The objects of other packages, such as loggers and metrics, are not."""
+    if shape_of(kind) is Shape.OBJECT:
+        return kind.__module__ in sys.stdlib_module_names or is_own(kind.__module__, home)
+    return shape_of(kind) is not Shape.OPAQUE
+
+
+def variables_of(module: str) -> dict[str, Any]:
+    """Unlike ``vars``, this does not make a lazy loader execute the module."""
+    found = sys.modules.get(module)
+    return object.__getattribute__(found, "__dict__") if issubclass(type(found), ModuleType) else {}
+
+
+def file_of(module: str) -> str:
+    return variables_of(module).get("__file__") or ""
 
 
 @cache

@@ -3,7 +3,6 @@
 import random
 from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import closing, suppress
-from itertools import count, takewhile
 from pathlib import Path
 from typing import Any, cast
 
@@ -17,16 +16,19 @@ from paxos_impl.library.stores import HistoryDiffers, StateMachineError
 from paxos_impl.messages import Value
 from paxos_impl.parts import Parts
 from paxos_impl.process.files import own_names
+from paxos_impl.process.identity import FILE_NAME
 from paxos_impl.process.monitor import Monitor
 from paxos_impl.process.safety.code import Program
 from paxos_impl.process.safety.conversion import lost_attributes, lost_fields
 from paxos_impl.process.safety.faithful import Examiner
-from paxos_impl.process.safety.fingerprints import sum_attributes
+from paxos_impl.process.safety.fingerprints import Fingerprint, sum_attributes
 from paxos_impl.process.safety.forked import Forked
-from paxos_impl.process.safety.history import State, identify
+from paxos_impl.process.safety.history import History, State, identify
+from paxos_impl.process.safety.inputs import HASH_SEED
 from paxos_impl.process.safety.learners import CheckingLearner, LibraryLearner
 from paxos_impl.process.safety.rollout import describe_filling
 from paxos_impl.process.safety.shapes import attributes_of
+from paxos_impl.process.safety.unverified import Observation, execute_reordered, in_fork
 from paxos_impl.process.safety.versions import UPGRADE
 from paxos_impl.process.safety.watchdog import watching_commands
 from paxos_impl.runtime.config import Config
@@ -35,9 +37,14 @@ from paxos_impl.state_machine import StateMachine, has_typed_state
 from paxos_impl.storage.files import Files
 from paxos_impl.storage.log import Checkpoint, Log, StorageFault
 
+_STOP_CLEANLY = "Undo that, start the node once, and stop it cleanly"
+
 
 class EffectUnknown(HistoryDiffers):
     """The directory cannot tell whether this code changes history. That is moot if a majority already runs it."""
+
+    slot = 0
+    """The last one with a call."""
 
 
 class ReadOnlyFiles:
@@ -70,21 +77,26 @@ def check_directory(
 ) -> None:
     """Raises SetupError if the code must not continue this directory, or OSError.
 
-    A separate learner has no log, so ``others`` are the directories of the acceptors.
+    ``others`` are the directories that are checked along with it. A separate learner has no log, and reads theirs.
     """
     has_log = any(directory.glob("log-*")) or any(directory.glob("checkpoint-*"))
     if config.role not in ("replica", "learner") or not has_log:
         return
     files = ReadOnlyFiles(directory)
-    logs = [ReadOnlyFiles(other) for other in others if other.is_dir()]
+    siblings = [ReadOnlyFiles(other) for other in others if other.is_dir() and other != directory]
+    identity = directory / FILE_NAME
+    started_ns = identity.stat().st_mtime_ns if identity.exists() else 0
 
     def find_problem() -> bytes:
         try:
-            try_replay(parts, config, files, logs)
+            try_replay(parts, config, files, siblings if config.role == "learner" else (), started_ns)
         except (HistoryDiffers, StateMachineError, OSError) as error:
-            if not (isinstance(error, EffectUnknown) and majority_runs_code()):
-                return str(error).encode(errors="backslashreplace")
+            is_moot = isinstance(error, EffectUnknown) and (is_checked_elsewhere(error.slot) or majority_runs_code())
+            return b"" if is_moot else str(error).encode(errors="backslashreplace")
         return b""
+
+    def is_checked_elsewhere(slot: int) -> bool:
+        return _last_slot_with_state(files) < slot <= max(map(_last_slot_with_state, siblings), default=0)
 
     def find_problem_watched() -> bytes:
         with watching_commands(Monitor(config.names[config.node]).trace):
@@ -100,8 +112,16 @@ def check_directory(
         raise SetupError(f"cannot continue {directory}, which is unchanged: {problem.decode()}")
 
 
-def try_replay(parts: Parts, config: Config, files: Files, other_logs: Sequence[Files] = ()) -> None:
-    """Raises HistoryDiffers or StateMachineError."""
+def _last_slot_with_state(files: Files) -> int:
+    history = History(files)
+    history.read()
+    return history.last_slot_with_state()
+
+
+def try_replay(
+    parts: Parts, config: Config, files: Files, other_logs: Sequence[Files] = (), started_ns: int = 0
+) -> None:
+    """Raises HistoryDiffers or StateMachineError. ``started_ns`` is the time of day at which the node last started."""
     context = parts.make_context(config, files, random.random, lambda *_: None, 0)
     learner = cast("LibraryLearner", parts.make_learner(context))
     learner.read_history()
@@ -119,19 +139,20 @@ def try_replay(parts: Parts, config: Config, files: Files, other_logs: Sequence[
             logs.append(votes)
     values = max(logs, key=len)
     decreed_version = _check_decrees(learner, checkpoint.slot, values)
-    if isinstance(learner, CheckingLearner) and (learner.history.results or learner.history.states):
-        verified_slot = _compare_with_history(learner, checkpoint, commit, logs)
-    else:
+    history = learner.history
+    if not (isinstance(learner, CheckingLearner) and (history.owner or history.results or history.states)):
         _check_class(learner, checkpoint, values)
-        verified_slot = checkpoint.slot
-    if learner.machine.name or decreed_version:
-        _check_clean_stop(learner, max(learner.machine.version, decreed_version), verified_slot, values)
+        _check_version(learner, decreed_version, values)
+        return
+    with Observation() as observation:
+        recorded = _compare_with_history(learner, checkpoint, commit, logs)
+        _check_unverified(learner, recorded, values, observation, started_ns)
 
 
 def _compare_with_history(
     learner: CheckingLearner, checkpoint: Checkpoint, commit: int, logs: list[dict[int, Value]]
-) -> int:
-    """Returns the last slot after which the state is known to be what it was."""
+) -> list[Value]:
+    """Execute the commands up to the last recorded state. Returns the later values that were executed too."""
     history = learner.history
     image = history.read_parting(checkpoint.slot, learner.code.version) or checkpoint.state
     given = _load(learner, image) if image else {}
@@ -158,10 +179,81 @@ def _compare_with_history(
             _check_new_paths(learner, state, new_attributes)
         if state.is_faithful or is_restored:
             _check_own_snapshot(learner)
-    _execute(learner, after)
-    if has_calls(values):
+    after = _compare_state_sum(learner, after)
+    if has_calls(values[: len(values) - len(after)]):
         _check_new_fields(learner)
-    return state_slot
+    return after
+
+
+def _compare_state_sum(learner: CheckingLearner, values: list[Value]) -> list[Value]:
+    """Execute the values up to the last one with a quick checksum, if that shows their effect. Returns the others."""
+    store = learner.machine.store
+    entries = [learner.history.results.get(learner.applier.applied + count) for count in range(1, len(values) + 1)]
+    sums = {count: entry.state_sum for count, entry in enumerate(entries, 1) if entry and entry.state_sum is not None}
+    count = max(sums, default=0)
+
+    def has_recorded_state() -> bool:
+        _execute(learner, values[:count])
+        return learner.state_sums.sum(store.machine) == sums[count]
+
+    # A hand-written snapshot may hold the time, and another schema has other fields. Then only a match is evidence.
+    is_decisive = has_typed_state(type(store.machine)) and store.transition is None
+    if not count or not (is_decisive or in_fork(has_recorded_state, bool)):
+        return values
+    if not has_recorded_state() and is_decisive:
+        raise learner.refusal(f"has another state after {name_operations(values[:count])}")
+    return values[count:]
+
+
+def _check_unverified(
+    learner: CheckingLearner, recorded: list[Value], log: dict[int, Value], observation: Observation, started_ns: int
+) -> None:
+    """Execute the other recorded values, and the votes after them, which the leader may have acknowledged."""
+    first_slot = learner.applier.applied + 1
+    by_slot = {slot: value for slot, value in log.items() if slot >= first_slot} | dict(enumerate(recorded, first_slot))
+    votes = [by_slot[slot] for slot in sorted(by_slot)[len(recorded) :]]
+    if learner.program.may_change_history or not has_calls(by_slot.values()):
+        _execute(learner, recorded)
+        return
+    before = learner.history.owner.inputs if learner.history.owner else {}
+    has_same_seed = before.get(HASH_SEED) == learner.inputs.sums[HASH_SEED]
+
+    def keeps_order(members: set[Any]) -> bool:
+        """A set from a snapshot has lost the order in which it was built."""
+        return not learner.snapshots.restored_bytes and (has_same_seed or set(map(type, members)) == {int})
+
+    def execute_twin() -> Fingerprint:
+        for value in (*recorded, *votes):
+            learner.execute_silently(value)
+        return learner.snapshots.examiner.fingerprint()
+
+    twin = execute_reordered(execute_twin, keeps_order)
+    with observation.watching_functions():
+        _execute(learner, recorded)
+    if has_calls(recorded):
+        _check_new_fields(learner)
+    with observation.watching_functions():
+        for value in votes:
+            learner.execute_silently(value)
+    learner.inputs.add_new_modules()
+    changes = list(observation.changes(before or learner.inputs.of_class_files(), learner.inputs.sums, started_ns))
+    has_gap = max(by_slot) - first_slot >= len(by_slot)
+    if (has_gap or not before) and learner.is_new_code():
+        changes.append(learner.code.name)
+    if changes:
+        raise _effect_unknown(learner, by_slot, f"{changes[0]} has changed since. {_STOP_CLEANLY}")
+    if path := twin and twin.differing_path(learner.snapshots.examiner.fingerprint()):
+        cause = f"each execution may give {path} another value. Use no time, random numbers or order of a set"
+        raise _effect_unknown(learner, by_slot, cause)
+
+
+def _effect_unknown(learner: LibraryLearner, values: dict[int, Value], cause: str) -> EffectUnknown:
+    error = EffectUnknown(
+        f"the state after the last commands ({name_operations(values.values())}) was not saved, and {cause}. "
+        f"{learner.code.how_to_overrule()}"
+    )
+    error.slot = max(slot for slot, value in values.items() if has_calls([value]))
+    return error
 
 
 def _execute(learner: CheckingLearner, values: list[Value]) -> None:
@@ -219,6 +311,7 @@ def _refuse_filled(learner: CheckingLearner, fields: Collection[str]) -> None:
 def _load(learner: CheckingLearner, image: bytes) -> dict[str, Any]:
     """Returns what the class's ``restore`` has passed to ``super().restore``."""
     given: dict[str, Any] = {}
+    learner.snapshots.restored_bytes = len(image)
     token = restored_values.set(given)
     try:
         learner.applier.load(image)
@@ -256,23 +349,13 @@ def _check_own_snapshot(learner: CheckingLearner) -> None:
     store.machine.cluster_version = learner.machine.version
 
 
-def _check_clean_stop(learner: LibraryLearner, version: int, verified_slot: int, values: dict[int, Value]) -> None:
-    """Changed code may behave differently, so it must not execute an old command whose effect is not recorded."""
-    code, history = learner.code, learner.history
-    if learner.program.may_change_history:
+def _check_version(learner: LibraryLearner, decreed_version: int, values: dict[int, Value]) -> None:
+    """Without a history, only the version can show a change."""
+    if learner.program.may_change_history or not (learner.machine.name or decreed_version):
         return
-    if history.owner is None:  # only the version can show a change
-        is_changed = code.version > max([version, *(state.version for state in history.states.values())])
-    else:
-        is_changed = not code.has_digest(history.owner.digest)
-    unverified = [values[slot] for slot in takewhile(values.__contains__, count(verified_slot + 1))]
-    if is_changed and has_calls(unverified):
-        raise EffectUnknown(
-            f"the state after the last commands ({name_operations(unverified)}) was not saved, and {code.name} has "
-            "changed since, so it may give them another effect. Start the earlier code once, and stop it cleanly. "
-            f"To let this code execute them, start with --accept-replay {code.digest} or "
-            f'Settings(accept_replay="{code.digest}")'
-        )
+    unverified = {slot: value for slot, value in values.items() if slot > learner.applier.applied}
+    if learner.code.version > max(learner.machine.version, decreed_version) and has_calls(unverified.values()):
+        raise _effect_unknown(learner, unverified, f"{learner.code.name} has changed since. {_STOP_CLEANLY}")
 
 
 def _check_decrees(learner: LibraryLearner, after_slot: int, values: dict[int, Value]) -> int:
@@ -323,7 +406,7 @@ def _check_class(learner: LibraryLearner, checkpoint: Checkpoint, values: dict[i
         if is_of_built_in != code.is_built_in:
             raise HistoryDiffers(f"its snapshot is not one of {code.name}. Start the node with the class that wrote it")
         learner.applier.load(checkpoint.state)
-    elif learner.history.owner is None and not learner.program.may_change_history:
+    elif not learner.program.may_change_history:
         failure = _failure_of_every_call(learner, values)
         if failure:
             raise HistoryDiffers(

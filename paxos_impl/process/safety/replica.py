@@ -3,8 +3,6 @@
 Rules
 * A node without a faithful snapshot **rejoins** with its log instead.
 * A node that rejoins with other code than the members votes only once it has shown **the same state** as one of them.
-* A killed follower does not know the results of its last votes. If its code has changed since, it **does not campaign**
-  until it hears a leader. Otherwise the followers could outvote the one node that knows that the code changes history.
 """
 
 from typing import Any
@@ -13,7 +11,7 @@ from paxos_impl.acceptor import Acceptor
 from paxos_impl.extensions.reads import WaitingRead
 from paxos_impl.learner import Learner
 from paxos_impl.library.calls import CallReads
-from paxos_impl.messages import Heartbeat, StateChecksum
+from paxos_impl.messages import StateChecksum
 from paxos_impl.process.safety.learners import LibraryLearner
 from paxos_impl.process.safety.versions import UpgradingProposer
 from paxos_impl.proposer import Proposer
@@ -32,23 +30,12 @@ class LibraryReplica(Replica):
         self._commit_offset: int | None = None
         """Where the log records that the slots before this node's readmission are chosen."""
         self.handlers[StateChecksum] = self.on_state_checksum
-        self.on_timer("election", self.on_election_timeout)
 
     def on_state_checksum(self, source: int, message: StateChecksum) -> None:
         if message.slot > 0:
             self.learner.on_state_checksum(source, message)
         else:
             self.proposer.on_notice(source, message)
-
-    def on_election_timeout(self) -> None:
-        if self.learner.awaited_leader is None:
-            self.proposer.election.on_election_timeout()
-        else:
-            self.proposer.election.await_leader()
-
-    def on_heartbeat(self, source: int, message: Heartbeat) -> None:
-        self.learner.awaited_leader = None
-        super().on_heartbeat(source, message)
 
     def rejoin(self) -> None:
         marker = self.context.marker

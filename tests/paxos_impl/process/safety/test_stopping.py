@@ -19,6 +19,7 @@ from paxos_impl.process.identity import DirectoryLock
 from paxos_impl.process.safety import forked, signals
 from paxos_impl.process.safety.history import History, Owner
 from paxos_impl.process.safety.snapshots import CheckedSnapshots
+from paxos_impl.process.safety.state_sums import StateSums
 from tests.paxos_impl.library.one_store import OneStore
 from tests.paxos_impl.process.safety.nodes import Till, edited
 from tests.processes import wait_until
@@ -110,7 +111,8 @@ def test_closing_waits_for_a_slow_save(tmp_path, monkeypatch):
 def test_killed_server_takes_changed_code_only_if_a_majority_runs_it(tmp_path, monkeypatch, version):
     """Otherwise a second changed server could outvote the last one that has the acknowledged state."""
     monkeypatch.setattr(CheckedSnapshots, "examine", lambda *_: None)  # as between two examinations
-    changed = edited(Till, code_version=version, edition="second")
+    monkeypatch.setattr(StateSums, "sum_if_rested", lambda *_: None)
+    changed = edited(Till, code_version=version, worth=lambda self, amount: abs(amount))
     with TcpCluster(Till, directory=tmp_path, settings=None) as servers, servers.client(60) as client:
         addresses = list(servers.addresses.values())
         admin = Admin(addresses)

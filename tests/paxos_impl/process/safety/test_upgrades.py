@@ -13,7 +13,6 @@ from paxos_impl.library.stores import HistoryDiffers
 from paxos_impl.messages import Command, Request
 from paxos_impl.process.safety import slices
 from paxos_impl.process.safety.history import FILE_NAME, History, Results
-from paxos_impl.process.safety.parts import make_parts
 from paxos_impl.process.safety.replay import EffectUnknown
 from tests.paxos_impl.process.safety.nodes import CLIENT, SECOND_NS, Nodes, Till, edited, examine_in_a_millisecond
 
@@ -52,11 +51,6 @@ def test_killed_followers_do_not_outvote_the_leader_that_refuses(operation):
         nodes.run(Doubling, 0)
     with pytest.raises(EffectUnknown):
         nodes.run(Doubling, 1, 2)
-    nodes.parts = make_parts(Doubling, None)
-    nodes.start(1, 2)  # as if a gap in their votes had hidden the command from the trial
-    nodes.pass_time(SECOND_NS)
-    assert nodes.leader() is None
-    nodes.stop(1, 2)
     nodes.run(Till, 1, 2)
     assert nodes.call("add") == 5
 
@@ -79,6 +73,7 @@ def test_changed_code_replays_an_unchecked_command_only_if_that_is_accepted(end,
     nodes.pass_time(SECOND_NS)
     for node in ALL:
         nodes.learner(node).examine = lambda: None  # as with a large state
+        nodes.learner(node).state_sums.size_bytes = 10**9
         nodes.learner(node).history.sync()
     nodes.call("tip", 5)
     end(nodes, *ALL)
