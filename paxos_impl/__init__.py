@@ -22,30 +22,26 @@ Three steps still grow with the state: loading a snapshot (about 1 s per million
 (0.2 s at 1.4 million keys), and scanning the votes for a Prepare (0.1 s for 300,000).
 """
 
-from importlib import import_module
-
-TYPE_CHECKING = False  # importing `typing` would slow down every process that needs only the queues
-if TYPE_CHECKING:
-    from paxos_impl.errors import (
-        CallError,
-        CommandFailed,
-        NodeFailed,
-        NotExecuted,
-        OutcomeUnknown,
-        PaxosError,
-        SetupError,
-    )
-    from paxos_impl.process.admin.restoring import restore
-    from paxos_impl.process.admin.salvage import backup_directory
-    from paxos_impl.process.clients.asynchronous import AsyncClient
-    from paxos_impl.process.clients.blocking import Client
-    from paxos_impl.process.cluster import Cluster
-    from paxos_impl.process.tcp.admin import Admin
-    from paxos_impl.process.tcp.connecting import connect, connect_async
-    from paxos_impl.process.tcp.server import init_directory, serve
-    from paxos_impl.settings import Settings
-    from paxos_impl.state.kv import KeyValueStore
-    from paxos_impl.state_machine import StateMachine, read_only
+lazy from paxos_impl.errors import (
+    CallError,
+    CommandFailed,
+    NodeFailed,
+    NotExecuted,
+    OutcomeUnknown,
+    PaxosError,
+    SetupError,
+)
+lazy from paxos_impl.process.admin.restoring import restore
+lazy from paxos_impl.process.admin.salvage import backup_directory
+lazy from paxos_impl.process.clients.asynchronous import AsyncClient
+lazy from paxos_impl.process.clients.blocking import Client
+lazy from paxos_impl.process.cluster import Cluster
+lazy from paxos_impl.process.tcp.admin import Admin
+lazy from paxos_impl.process.tcp.connecting import connect, connect_async
+lazy from paxos_impl.process.tcp.server import init_directory, serve
+lazy from paxos_impl.settings import Settings
+lazy from paxos_impl.state.kv import KeyValueStore
+lazy from paxos_impl.state_machine import StateMachine, read_only
 
 __all__ = [
     "Admin",
@@ -70,38 +66,3 @@ __all__ = [
     "restore",
     "serve",
 ]
-_MODULES = {
-    "Admin": "process.tcp.admin",
-    "AsyncClient": "process.clients.asynchronous",
-    "CallError": "errors",
-    "Client": "process.clients.blocking",
-    "Cluster": "process.cluster",
-    "CommandFailed": "errors",
-    "KeyValueStore": "state.kv",
-    "NodeFailed": "errors",
-    "NotExecuted": "errors",
-    "OutcomeUnknown": "errors",
-    "PaxosError": "errors",
-    "Settings": "settings",
-    "SetupError": "errors",
-    "StateMachine": "state_machine",
-    "read_only": "state_machine",
-    "backup_directory": "process.admin.salvage",
-    "connect": "process.tcp.connecting",
-    "connect_async": "process.tcp.connecting",
-    "init_directory": "process.tcp.server",
-    "restore": "process.admin.restoring",
-    "serve": "process.tcp.server",
-}
-
-
-if not TYPE_CHECKING:
-
-    def __getattr__(name):
-        """Import a public name on first use."""
-        if name not in _MODULES:
-            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        return getattr(import_module(f"{__name__}.{_MODULES[name]}"), name)
-
-    def __dir__():
-        return sorted({*globals(), *__all__})

@@ -235,8 +235,9 @@ class CheckingLearner(LibraryLearner):
 
     def record_results(self, slot: int, value: Value, answers_clients: bool) -> None:
         state_sum = None
-        if answers_clients and not self.snapshots.fault:
-            state_sum = self.state_sums.sum_if_rested(self.machine.store.machine, self.context.now_ns)
+        store = self.machine.store
+        if answers_clients and not self.snapshots.fault and store.transition is None:  # old code lacks the new fields
+            state_sum = self.state_sums.sum_if_rested(store.machine, self.context.now_ns)
         entry = self.history.results[slot] = Results(slot, identify(value), self.applier.outcomes, state_sum)
         self.history.unwritten.append(entry)
         if answers_clients:

@@ -14,6 +14,7 @@ import sys
 import threading
 import weakref
 import zlib
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from functools import cache, partial
@@ -22,6 +23,7 @@ from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
 from paxos_impl.process.safety.shapes import Shape, attributes_of, content_of, shape_of
+from paxos_impl.process.safety.watchdog import frames_of_command
 
 _LIBRARY = tuple(f"{Path(__file__).parents[3] / name}/" for name in ("paxos_impl", "harness", "nemesis", "reports"))
 _watchers: weakref.WeakSet[OutsideVariables] = weakref.WeakSet()
@@ -40,14 +42,16 @@ class OutsideVariables:
         """What the first values refer to besides data. It must not be copied."""
         self._first_sums: dict[str, int] = {}
         self._first_values: dict[str, Any] = {}
-        self.add(machine, *(sys.modules[name] for name in sorted(modules) if name in sys.modules))
+        self._visit(machine)
+        self.add(sorted(modules))
         _watchers.add(self)
         _listen_for_modules()
 
-    def add(self, *owners: Any) -> None:
-        """Watch these classes or modules from now on."""
-        for owner in owners:
-            self._visit(owner)
+    def add(self, modules: Collection[str]) -> None:
+        """Watch these modules too from now on."""
+        for name in modules:
+            if isinstance(module := sys.modules.get(name), ModuleType):
+                self._visit(module)
         new = {name: getattr(*place) for name, place in self._places.items() if name not in self._first_values}
         self._first_sums |= {name: self._sum(name, self._resources) for name in new}
         self._first_values |= self._copies(new)
@@ -135,13 +139,18 @@ def monitoring_tool() -> int:
 def _listen_for_modules() -> None:
     """A module's first values must be read before the command that has imported it goes on."""
 
+    loaded: defaultdict[int, list[str]] = defaultdict(list)
+
     def on_return(code: CodeType, *_: object) -> Any:
         if code.co_name != "<module>":
             return sys.monitoring.DISABLE
-        module = sys.modules.get(sys._getframe(1).f_globals.get("__name__", ""))
-        for watcher in list(_watchers):
-            if isinstance(module, ModuleType) and watcher.thread == threading.get_ident():
-                watcher.add(module)
+        thread = threading.get_ident()
+        loaded[thread].append(sys._getframe(1).f_globals.get("__name__", ""))
+        importing = [frame for frame in frames_of_command(thread) if frame.f_code.co_name == "<module>"]
+        if len(importing) <= 1:  # until then, an importer may still fill its variables
+            modules = loaded.pop(thread)
+            for watcher in [watcher for watcher in _watchers if watcher.thread == thread]:
+                watcher.add(modules)
         return None
 
     tool = monitoring_tool()

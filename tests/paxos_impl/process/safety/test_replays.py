@@ -197,6 +197,16 @@ def test_state_of_a_module_that_is_imported_late_keeps_the_log(project, tmp_path
     nodes.kill(*ALL)
 
 
+def test_what_a_late_import_itself_registers_is_no_state(project, tmp_path):
+    (tmp_path / "lib/tariff/__init__.py").write_text("from tariff.tolls import known\nknown.append(1)")
+    (tmp_path / "lib/tariff/tolls.py").write_text("known = []")
+    project.write("", "import tariff")
+    nodes = Nodes(project.load())
+    nodes.call("sell")
+    assert nodes.learner(0).snapshots.examiner.examine().fault == ""
+    nodes.kill(*ALL)
+
+
 def test_sum_ignores_only_the_order_of_dictionaries():
     def sum_of(content):
         return StateSums().sum(edited(Till, snapshot=lambda self: content)())
