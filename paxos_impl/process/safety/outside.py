@@ -4,12 +4,11 @@ It watches every variable of the class's modules, of those that they use, and of
 other installed packages.
 """
 
+import atexit
 import copy
 import enum
 import io
-import os
 import pickle
-import site
 import sys
 import threading
 import weakref
@@ -18,14 +17,13 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from functools import cache, partial
-from pathlib import Path
 from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
+from paxos_impl.process.safety.origins import is_data, is_own
 from paxos_impl.process.safety.shapes import Shape, attributes_of, content_of, shape_of
 from paxos_impl.process.safety.watchdog import frames_of_command
 
-_LIBRARY = tuple(f"{Path(__file__).parents[3] / name}/" for name in ("paxos_impl", "harness", "nemesis", "reports"))
 _watchers: weakref.WeakSet[OutsideVariables] = weakref.WeakSet()
 
 
@@ -92,8 +90,8 @@ class OutsideVariables:
 
     def _visit(self, owner: Any) -> None:
         module = owner.__name__ if isinstance(owner, ModuleType) else owner.__module__
-        is_own = owner in self._machine.__mro__ if module == "abc" else self._is_own(module)
-        if id(owner) in self._owners or not is_own:
+        is_watched = owner in self._machine.__mro__ if module == "abc" else self._is_own(module)
+        if id(owner) in self._owners or not is_watched:
             return
         self._owners[id(owner)] = owner
         if isinstance(owner, FunctionType):
@@ -156,46 +154,7 @@ def _listen_for_modules() -> None:
     tool = monitoring_tool()
     sys.monitoring.register_callback(tool, sys.monitoring.events.PY_RETURN, on_return)
     sys.monitoring.set_events(tool, sys.monitoring.events.PY_RETURN)
-
-
-def is_standard(module: str) -> bool:
-    """Whether it comes with Python or with the library."""
-    return module.partition(".")[0] in sys.stdlib_module_names or file_of(module).startswith(_LIBRARY)
-
-
-def is_own(module: str, home: str) -> bool:
-    """Whether it is in the package of the module ``home``, or outside the directories of installed packages."""
-    package, _, _ = str(module).partition(".")
-    file = file_of(module)
-    if package in (home.partition(".")[0], "abc"):  # ``type(…)`` names abc as the module of a StateMachine
-        return not file.startswith(_LIBRARY)
-    return not is_standard(str(module)) and not file.startswith(_installed_directories(file_of(home)))
-
-
-def is_data(kind: Any, home: str) -> bool:
-    """The objects of other packages, such as loggers and metrics, are not."""
-    if shape_of(kind) is Shape.OBJECT:
-        return kind.__module__ in sys.stdlib_module_names or is_own(kind.__module__, home)
-    return shape_of(kind) is not Shape.OPAQUE
-
-
-def variables_of(module: str) -> dict[str, Any]:
-    """Unlike ``vars``, this does not make a lazy loader execute the module."""
-    found = sys.modules.get(module)
-    return object.__getattribute__(found, "__dict__") if issubclass(type(found), ModuleType) else {}
-
-
-def file_of(module: str) -> str:
-    return variables_of(module).get("__file__") or ""
-
-
-@cache
-def _installed_directories(own_file: str) -> tuple[str, ...]:
-    """Python's own, and the others on its path in which an installer has left its records."""
-    paths = [Path(path).absolute() for path in sys.path]
-    others = [path for path in paths if os.access(path, os.R_OK) and any(path.glob("*.dist-info"))]
-    foreign = [path for path in others if path not in Path(own_file).parents]
-    return tuple(f"{path}/" for path in (*site.getsitepackages(), *foreign))
+    atexit.register(sys.monitoring.set_events, tool, sys.monitoring.events.NO_EVENTS)  # before the globals are cleared
 
 
 class _Reader(pickle.Pickler):

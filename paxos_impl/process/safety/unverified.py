@@ -21,7 +21,8 @@ from paxos_impl.library.stores import HistoryDiffers
 from paxos_impl.process.safety.fingerprints import Fingerprint
 from paxos_impl.process.safety.forked import Forked
 from paxos_impl.process.safety.inputs import sum_code
-from paxos_impl.process.safety.outside import file_of, is_standard, monitoring_tool
+from paxos_impl.process.safety.origins import file_of, is_standard
+from paxos_impl.process.safety.outside import monitoring_tool
 from paxos_impl.process.safety.watchdog import frames_of_command
 
 _READS_VARIABLE = type(os.environ).__getitem__.__code__

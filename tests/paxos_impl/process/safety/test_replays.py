@@ -13,7 +13,7 @@ import pytest
 
 from paxos_impl import Cluster, SetupError, StateMachine, connect
 from paxos_impl.library.stores import HistoryDiffers
-from paxos_impl.process.safety import outside
+from paxos_impl.process.safety import origins
 from paxos_impl.process.safety.parts import make_parts
 from paxos_impl.process.safety.replay import try_replay
 from paxos_impl.process.safety.snapshots import CheckedSnapshots
@@ -86,7 +86,7 @@ class Project:
     def unload(self):
         for name in [name for name in sys.modules if name.partition(".")[0] in ("toll_shop", "tariff", "levies")]:
             del sys.modules[name]
-        outside._installed_directories.cache_clear()
+        origins._installed_directories.cache_clear()
         importlib.invalidate_caches()
 
     def load(self):
