@@ -16,13 +16,15 @@ none has                                    unchecked
 The verdict is the worst of the checks, and at best INCONCLUSIVE if a property is unchecked.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from harness.record.excuses import voiding
 from harness.record.properties import Property, PropertyResult, Status
 from harness.record.results import CheckResult, Verdict, worst
+from harness.text.lists import joined
 
 
 class Demand(NamedTuple):
@@ -117,5 +119,17 @@ def _with_doubt(checks: list[CheckResult], demand: Demand, why: str) -> list[Che
     return [*checks, CheckResult(demand.checks[0], Verdict.INCONCLUSIVE, why)]
 
 
-def unchecked(properties: Iterable[PropertyResult]) -> list[str]:
-    return [result.name.value for result in properties if result.status is Status.UNCHECKED]
+def why_inconclusive(decision: Decision) -> str:
+    """The unchecked properties, and the first cause. Empty if the verdict is another."""
+    if decision.verdict is not Verdict.INCONCLUSIVE:
+        return ""
+    doubtful = list(filter(_prevents_pass, decision.checks))
+    excuse = voiding(excuse for check in doubtful for excuse in check.excused)  # it is why the checks saw too little
+    cause = (excuse.example if excuse else doubtful[0].summary).rstrip(".")
+    if names := [result.name.value for result in decision.properties if result.status is Status.UNCHECKED]:
+        return f"{joined(names)} not checked: {cause}."
+    if excuse:
+        return f"{cause[0].upper()}{cause[1:]}."
+    first, *rest = doubtful
+    others = f" ({', '.join(check.name for check in rest)} too)" if rest else ""
+    return f"{first.name} is inconclusive{others}: {cause}."

@@ -19,12 +19,12 @@ from harness.checkers.case import Case
 from harness.checkers.coverage import derive_verdict
 from harness.checkers.latencies import due_latencies_ns
 from harness.checkers.not_tried import not_tried
-from harness.checkers.properties import Decision, decide, unchecked
+from harness.checkers.properties import Decision, decide, why_inconclusive
 from harness.checkers.recorded import availability, evidence
 from harness.checkers.recorded.fault_results import fault_results
 from harness.checkers.registry import check_case, guarded
 from harness.record.availability import Availability
-from harness.record.excuses import in_one_run, voiding
+from harness.record.excuses import in_one_run
 from harness.record.quantiles import quantiles
 from harness.record.results import (
     EXIT_CODES,
@@ -41,7 +41,6 @@ from harness.record.results import (
 from harness.record.rows import RecordedRun
 from harness.system_kind import kind_for
 from harness.systems.loading.from_plan import system_title
-from harness.text.lists import joined
 from nemesis.faults import Fault
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan
@@ -78,7 +77,8 @@ def assemble(
     faults = [step for step in steps if step.kind != VERIFY]
     missing = not_tested.unavailable(case)
     checks = not_tested.mark_not_tested(case, [derive_verdict(check) for check in checks])
-    verdict, properties, checks = _decide(case, checks)
+    decision = _decide(case, checks)
+    verdict, properties, checks = decision
     if interrupted and verdict is Verdict.PASS:
         verdict = Verdict.INCONCLUSIVE
     started = case.started_ns
@@ -91,8 +91,8 @@ def assemble(
         summary += availability.mention(checks) + not_tested.mention(checks, missing)
     elif verdict is Verdict.FAIL:
         summary = refused_calls.mention(refused) + summary
-    elif verdict is Verdict.INCONCLUSIVE and not interrupted and (names := unchecked(properties)):
-        summary = f"{joined(names)} not checked: {_doubt(checks)}."
+    elif verdict is Verdict.INCONCLUSIVE and not interrupted:
+        summary = why_inconclusive(decision)
     return Results(
         schema_version=SCHEMA_VERSION,
         name=plan.name,
@@ -135,13 +135,6 @@ def _decide(case: Case, checks: list[CheckResult]) -> Decision:
         checks = [*checks, error]
         return Decision(worst([check.verdict for check in checks if not check.not_tested]), (), checks)
     return decide(demands[0], checks)
-
-
-def _doubt(checks: Sequence[CheckResult]) -> str:
-    """The first cause. An excuse that voids the run is why the checks saw too little."""
-    doubtful = [check for check in checks if check.verdict is Verdict.INCONCLUSIVE and not check.not_tested]
-    excuse = voiding(excuse for check in doubtful for excuse in check.excused)
-    return (excuse.example if excuse else doubtful[0].summary).rstrip(".")
 
 
 def files_in(directory: Path) -> dict[str, str]:
@@ -220,9 +213,6 @@ def sentence(
     violation = leading_violation(worst_checks)
     if violation is not None and violation.anomaly:
         return ("Interrupted; " if interrupted else "") + violation.sentence.rstrip(".") + "."
-    excuse = voiding(excuse for check in worst_checks for excuse in check.excused)
-    if verdict is Verdict.INCONCLUSIVE and excuse and not interrupted:  # it is why the other checks saw too little
-        return f"{excuse.example[0].upper()}{excuse.example[1:]}."
     first, *rest = checks_by_severity(worst_checks)
     others = f" ({', '.join(check.name for check in rest)} too)" if rest else ""
     begin = {

@@ -145,6 +145,7 @@ def _attempt_of(plan: Plan, run: SimulatedRun) -> Attempt:
         events=run.steps,
         reached=dict.fromkeys(run.situations, 1),
         slots=run.slots,
+        properties=() if first else run.properties,
     )
 
 

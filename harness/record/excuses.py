@@ -29,6 +29,7 @@ class Rule(NamedTuple):
 BROKEN_DEPENDENCY = "outage/broken-dependency"
 DATA_ELSEWHERE = "fault/data-elsewhere"
 ROLE_WITHOUT_STEPS = "unchecked/role"
+SILENT_AGENT = "unconfirmed/silent-agent"
 STEP_IN_DOUBT = "unchecked/step-in-doubt"
 SUSPICIOUS_STEP = "vote/suspicious-step"
 STUCK_LEARNER = "unconfirmed/stuck-learner"
@@ -269,6 +270,13 @@ RULES = {
     UNCONFIRMED_GAP: Rule(
         "a [gap](consensus.md#gaps) that the faults have left among the learned instances",
         "the program prints neither no-ops nor votes, so the gap may hold a no-op. The whole campaign is then inconclusive",
+        is_inconclusive=True,
+        is_warning=True,
+        is_suspicious=True,
+    ),
+    SILENT_AGENT: Rule(
+        "an agent that has restarted, and then neither votes, proposes nor learns for `recovery_s` without a fault",
+        "it is no learner, or a forked one, so the program may just not use it. The whole campaign is then inconclusive",
         is_inconclusive=True,
         is_warning=True,
         is_suspicious=True,

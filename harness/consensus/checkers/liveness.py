@@ -52,8 +52,9 @@ from harness.consensus.checkers.quiet_periods import (
     QuietPeriods,
     earliest_verdict_ns,
 )
+from harness.consensus.checkers.silent_agents import silent_agents
 from harness.consensus.system import CATCH_UP, GAPS, PROGRESS, probe_interval_s
-from harness.record.excuses import AIDED_LEARNER, UNCONFIRMED_GAP, UNLEARNED_INSTANCE, Excuse
+from harness.record.excuses import AIDED_LEARNER, SILENT_AGENT, UNCONFIRMED_GAP, UNLEARNED_INSTANCE, Excuse
 from harness.record.properties import Status
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.text.lists import joined
@@ -81,8 +82,8 @@ class Debt(NamedTuple):
     doubt: str = ""
     """Why the lines do not prove the violation, and what to print."""
     can_be_paid: bool = True
-    is_suspicious: bool = False
-    """For a gap: whether the run shows that the program skips no number without a fault."""
+    suspicion: str = ""
+    """The excuse for a doubt that is likely to be a bug."""
 
 
 def probing_ns(plan: Plan, takers: int) -> int:
@@ -145,9 +146,7 @@ class Liveness:
             return []
         debts = self._missing(check)
         if doubt := self._doubt_about_children(self._run.faults):
-            return [
-                debt._replace(doubt=f"{debt.violation.sentence}, but {doubt}", is_suspicious=False) for debt in debts
-            ]
+            return [debt._replace(doubt=f"{debt.violation.sentence}, but {doubt}") for debt in debts]
         return debts
 
     def has_recovered_anyway(self, check: str) -> bool:
@@ -157,7 +156,7 @@ class Liveness:
 
     def _missing(self, check: str) -> list[Debt]:
         if check == CATCH_UP:
-            return [*self._lagging_learners(), *self._silent_children(), *self._unlearned_instances()]
+            return [*self._lagging_learners(), *self._unlearned_instances(), *self._silent_agents()]
         if self.record.declared.has_clients:  # the check `recovery` demands their progress
             return list(self._lost_requests())
         return [*self._stall(), *self._lost_requests()]
@@ -296,17 +295,25 @@ class Liveness:
         )
         return [learner for learner in running if learner not in self.expected_learners]
 
-    def _silent_children(self) -> Iterator[Debt]:
-        """A killed learner that its program has replaced must learn a new value. The lines do not say which it is."""
-        if not self._new_decisions:
+    def _silent_agents(self) -> Iterator[Debt]:
+        if not self._new_decisions or self.record.declared.single_decree:
             return
+        running = self._alive.keys() - self._ever_removed
+        restarted = silent_agents(self._case, running, self._healed_ns) if self.must_keep_running else ()
+        for text in (*restarted, *self._silent_children()):
+            violation = self._run.violation(text, rule=BEHIND_RULE)
+            since_ns = max(self._new_decisions[0].time_ns, self._probed_since_ns())
+            yield Debt(
+                violation, since_ns, f"{text}. To accept this, {self.how_to_waive(CATCH_UP)}", suspicion=SILENT_AGENT
+            )
+
+    def _silent_children(self) -> Iterator[str]:
+        """A killed learner that its program has replaced must learn a new value. The lines do not say which it is."""
         learning = {step.agent for step in self._new_decisions}
         silent = [learner for learner in self._forked_learners if learner not in learning]
         nodes = {self.record.learners[learner] for learner in self._forked_learners}
         if len(silent) > sum(unreplaced_children(self._case, node) for node in nodes):
-            text = f"{joined(silent)} learned no new value after the faults had ended at {instant(self._healed_ns)}"
-            violation = self._run.violation(text, rule=BEHIND_RULE, anomaly="Learner left behind")
-            yield Debt(violation, self._new_decisions[0].time_ns, doubt=f"{text}, but {QUEUE_LOCK}")
+            yield f"{joined(silent)} learned no new value after the faults, although a killed process was replaced"
 
     @cached_property
     def _knows_submissions(self) -> bool:
@@ -462,7 +469,8 @@ class Liveness:
         text += ". If the learners leave out no-ops or repeated values, let them print those"
         violation = self._run.violation(text, first.successor.line, rule=GAP_RULE, anomaly="Gap in the log")
         debt = Debt(replace(violation, details={"instance": str(first.before + 1)}), self._gaps.last_filled_ns)
-        yield debt._replace(doubt=self._doubt_about_gap(first.in_words), is_suspicious=self._gaps.has_control)
+        suspicion = UNCONFIRMED_GAP if self._gaps.has_control else ""
+        yield debt._replace(doubt=self._doubt_about_gap(first.in_words), suspicion=suspicion)
 
     def _doubt_about_gap(self, gap: str) -> str:
         waiver = f"If the program skips numbers, {self.how_to_waive(GAPS)}"
@@ -542,10 +550,18 @@ class Liveness:
         violation = replace(violation, time_ns=self._case.started_ns + since_ns)
         yield Debt(violation, max(since_ns, self._probed_since_ns()))
 
+    @cached_property
+    def _recovered_ns(self) -> int:
+        """When the run first saw a new decision after the faults. It submits later values only while it waits."""
+        if not self._new_decisions:
+            return self._healed_ns
+        seen_ns = (row.time_ns - self._case.started_ns for row in self._case.notes(ALIVE_NOTE))
+        return next((at_ns for at_ns in seen_ns if at_ns >= self._new_decisions[0].time_ns), self._healed_ns)
+
     def due_receipts(self) -> list[Step]:
         steps = self.record.steps("received")
         living = self._not_killed({step.agent: step.line.node for step in steps}, steps)
-        due = (step for step in steps if step.agent in living and step.time_ns <= self._healed_ns)
+        due = (step for step in steps if step.agent in living and step.time_ns <= self._recovered_ns)
         return [step for step in due if all(crash_ns < step.time_ns for crash_ns in living[step.agent])]
 
     def _lost_requests(self) -> Iterator[Debt]:
@@ -556,7 +572,7 @@ class Liveness:
         if record.declared.has_clients and not record.requests:  # the log does not show the values
             return
         for violation in missing_decisions.lost_requests(self._run, due, learned_ns, "progress/lost-request"):
-            yield Debt(violation, max(self._healed_ns, *(learned_ns.get(step.value, 0) for step in due)))
+            yield Debt(violation, max(self._healed_ns, *(learned_ns.get(step.value, step.time_ns) for step in due)))
 
 
 def check_progress(case: Case) -> CheckResult:
@@ -601,7 +617,7 @@ def _result(case: Case, liveness: Liveness, name: str, about: str, summary: str,
         advice = ""
     violations = _with_advice(liveness, name, proven or earlier, advice)
     if overdue and not violations:
-        suspicions = tuple(Excuse(UNCONFIRMED_GAP, debt.doubt) for debt in overdue if debt.is_suspicious)
+        suspicions = tuple(Excuse(debt.suspicion, debt.doubt) for debt in overdue if debt.suspicion)
         return CheckResult(name, Verdict.INCONCLUSIVE, overdue[0].doubt, about=about, excused=suspicions)
     if debts and not violations:
         why = "the agents were still working off a backlog when the run ended; lower max_rate, or raise recovery_s"

@@ -184,7 +184,8 @@ def _probe_faults(calm: Observed, model: FaultModel, pace: Pace, removal: str) -
     for episode, target in enumerate(targets, 1):
         params = {IN_FLIGHT: model.in_flight[0]} if removal == PARTITION else {}
         fault = Fault(removal, target, trigger=DECIDED, until=until, duration_ns=limit_ns, episode=episode)
-        yield replace(fault, params=params)
+        # A kill tells the others at once, so they must go on even if their calls have no timeout.
+        yield replace(fault, params=params, must_serve=removal == "kill" and not model.is_one_program)
     if removal == PARTITION and LOST in model.in_flight and not model.is_one_program:
         length_ns = 2 * pace.latency_ns + MILLISECOND
         loss = Fault(PARTITION, "all", trigger=REPLY, duration_ns=length_ns, params={IN_FLIGHT: LOST})

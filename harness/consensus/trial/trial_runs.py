@@ -35,6 +35,7 @@ from harness.runs.failure_inbox import deliver_even_if_withheld, reported_by_cal
 from harness.runs.trial_result import Trial
 from harness.systems.loading.from_plan import named_system, system_of
 from harness.text.times import instant
+from nemesis.faults import Fault
 from nemesis.plan import SECOND, Plan
 from nemesis.strategies.consensus.time_scale import TimeScale
 
@@ -43,6 +44,7 @@ SCRIPT_NS = 3 * SECOND
 """The first try of a program that makes its own values, in virtual time."""
 LONGEST_SCRIPT_NS = 600 * SECOND
 LONGEST_LIFETIME_NS = 10 * SECOND
+LONGEST_PAUSE_NS = 10 * SECOND
 RATE = 2.0
 GROWTH = 6
 """A run that was too short is followed by one that is this much longer."""
@@ -218,6 +220,28 @@ class _Trial:
         self._is_checkable = True
         for earlier in self._in_doubt:
             self._deliver_unless_stalled(earlier)
+        self._must_print_promises(calm)
+
+    def _must_print_promises(self, calm: Observed) -> None:
+        """A first ballot may do without promises. So each node is paused in turn, to make another one lead."""
+        directory = calm.case.run.directory
+        if not self._system.promised or calm.record.steps("promised") or self._results[directory].violations:
+            return
+        plan = calm.case.plan
+        if "pause" in planned_fault_model(plan).kinds:
+            pause_ns = min(plan.settle_ns, LONGEST_PAUSE_NS)
+            nodes = enumerate(calm.record.declared.roles)
+            pauses = [
+                Fault("pause", f"agent:{node}", SECOND + at * pause_ns, duration_ns=pause_ns) for at, node in nodes
+            ]
+            paused = self._run(replace(plan, faults=tuple(pauses), duration_ns=SECOND + len(pauses) * pause_ns))
+            if paused.record.steps("promised") or self._results[paused.case.run.directory].violations:
+                return
+        del self._results[directory]  # it is kept
+        raise UserError(
+            f"{named_system(self._plan).name}: {agreement.no_match(calm.record, 'promised')}. Correct the pattern, or "
+            f"remove it if the acceptors make no promises\n  The agents' output is in {directory / 'logs'}"
+        )
 
     def _silence_hint(self, calm: Observed) -> str:
         """The likely causes if nothing was learned, although nothing failed."""

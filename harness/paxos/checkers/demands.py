@@ -12,7 +12,12 @@ def paxos_demands(case: Case) -> Demands:
     of_learners = checked_by(agreement.NAME)
     if len(case.roster.learner_names) < 2:
         of_learners = not_applicable("the cluster has one learner", agreement.NAME)
-    of_writes = _unless_majority_is_lost(case, durability.NAME)
+    lost = next(iter(crashes.lost_majority(case)), "")
+
+    def with_majority(*checks: str) -> Demand:
+        return beyond_model(lost, *checks) if lost else checked_by(*checks)
+
+    of_writes = with_majority(durability.NAME)
     if case.calls and all(map(case.is_read, case.calls)):
         of_writes = not_applicable("the workload never writes", durability.NAME)
     return Demands(
@@ -21,8 +26,8 @@ def paxos_demands(case: Case) -> Demands:
         votes=checked_by(invariants.NAME),
         acknowledged_writes=of_writes,
         client_results=checked_by(witness.NAME, linearizable.NAME),
-        progress=_unless_majority_is_lost(case, liveness.NAME),
-        catching_up=_unless_majority_is_lost(case, liveness.NAME),
+        progress=with_majority(liveness.NAME),
+        catching_up=with_majority(liveness.NAME),
         no_crash=checked_by(crashes.NAME),
     )
 
@@ -40,9 +45,3 @@ def _of_steps() -> Demands:
         catching_up=not_applicable(no_clock, liveness.NAME),
         no_crash=checked_by(crashes.NAME),
     )
-
-
-def _unless_majority_is_lost(case: Case, check: str) -> Demand:
-    if reasons := crashes.lost_majority(case):
-        return beyond_model(reasons[0], check)
-    return checked_by(check)

@@ -11,17 +11,22 @@ linearizability, which runs only if reads bypass the log.
 
 from collections.abc import Mapping
 from pathlib import Path
+from typing import NamedTuple
 
 from harness.checkers.agreed_log import Chosen, Learner, Value
 from harness.checkers.case import Case
+from harness.checkers.coverage import all_of, derive_verdict
+from harness.checkers.properties import decide, why_inconclusive
 from harness.checkers.recorded import linearizable
+from harness.paxos.checkers import agreement, crashes, invariants
+from harness.paxos.checkers.demands import paxos_demands
 from harness.paxos.checkers.registry import SIMULATED
-from harness.paxos.checkers.unfair_plans import UNFAIR_PLAN
 from harness.paxos.checkers.violations import problems_as_violations
 from harness.paxos.oracles.events import Floor, LastSlot, Outcome, Started, Unused
 from harness.paxos.oracles.oracle import handlers_of
 from harness.record.agent_events import AgentEvents
-from harness.record.results import Violation
+from harness.record.properties import PropertyResult
+from harness.record.results import CheckResult, Verdict, Violation
 from harness.record.rows import AgentEvent, Ballot, FaultEvent, Operation, RecordedRun
 from nemesis.plan import Plan
 
@@ -189,12 +194,28 @@ def _final_position_rows(ledger: Ledger) -> dict[Learner, AgentEvents]:
     }
 
 
-def judge_end_of_run(case: Case) -> tuple[list[Violation], str]:
+class Ending(NamedTuple):
+    violations: list[Violation]
+    doubt: str = ""
+    """Why a run without a violation does not pass; empty if it does."""
+    properties: tuple[PropertyResult, ...] = ()
+
+
+def check_end_of_run(case: Case, compared_slots: int, steps: int) -> Ending:
     """Run the final checks. Nothing is lost in memory, so a missing row is a violation.
 
-    Also returns why a stall was put down to the plan, if one was.
+    The counts are the evidence of the oracles, which take the place of some checks.
     """
     checks = CHECKS if case.plan.cluster.reads == "log" else (*CHECKS, linearizable.check)
-    results = [check(case) for check in checks]
+    results = [derive_verdict(check(case)) for check in checks]
     violations = [violation for result in results for violation in result.violations] + problems_as_violations(case)
-    return violations, next((result.summary for result in results if result.stats.get(UNFAIR_PLAN)), "")
+    if violations:
+        return Ending(violations)
+    by_oracles = {
+        agreement.NAME: all_of(compared_slots, "decided slots"),
+        invariants.NAME: all_of(steps, "steps"),
+        crashes.NAME: all_of(len(case.roster.names), "nodes"),
+    }
+    results += (derive_verdict(CheckResult(name, Verdict.PASS, "", coverage=seen)) for name, seen in by_oracles.items())
+    decision = decide(paxos_demands(case), results)
+    return Ending([], why_inconclusive(decision), decision.properties)

@@ -35,8 +35,6 @@ Rules
 
 from collections.abc import Iterable
 
-from msgspec.structs import replace
-
 from harness.checkers.calls import Call
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
@@ -52,7 +50,7 @@ from harness.paxos.checkers.crashes import (
 )
 from harness.paxos.checkers.log_growth import uncompacted_logs
 from harness.paxos.checkers.positions import final_positions
-from harness.paxos.checkers.unfair_plans import SETTLED_TIMEOUTS, UNFAIR_PLAN, unfairness
+from harness.paxos.checkers.unfair_plans import SETTLED_TIMEOUTS, unfairness
 from harness.record.availability import READS
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.record.rows import TIMED_OUT, Operation, client_name
@@ -129,7 +127,7 @@ def check(case: Case) -> CheckResult:
     result = conclude(NAME, ABOUT, case, ("decided", "history", "end"), violations, summary, stats, coverage=coverage)
     is_about_load = bool(result.violations) and all(one.rule in _RULES_OF_LOAD for one in result.violations)
     if is_about_load and (unfair := unfairness(case, healed_ns)):
-        return excused(replace(result, stats=result.stats | {UNFAIR_PLAN: True}), unfair)
+        return excused(result, unfair)
     return excused(result, lost_majority(case) + failed_disks(case) + killed_by_others(case, since_ns=healed_ns))
 
 

@@ -10,8 +10,6 @@ from nemesis.strategies.frame import slowest_slot_ns
 
 SETTLED_TIMEOUTS = 10
 """Election timeouts after the heal within which the leadership must have settled."""
-UNFAIR_PLAN = "unfair_plan"
-"""The key in the statistics of a check that has put a stall down to the plan."""
 BUSY_SHARE = 0.8
 """A cluster is saturated if it decides this share of the slots that its plan guarantees."""
 

@@ -26,6 +26,7 @@ from harness.paxos.backends.simulated.orders.player import StepPlayer
 from harness.paxos.backends.simulated.processor import KB
 from harness.paxos.checkers import end_of_run
 from harness.paxos.checkers.unfair_plans import time_to_settle_ns
+from harness.record.properties import PropertyResult
 from harness.record.results import Violation
 from harness.record.rows import UNPLANNED, FaultEvent
 from harness.record.safety import safety_first
@@ -66,7 +67,8 @@ class SimulatedRun(msgspec.Struct):
     service_return: str = ""
     """Whether the service returned to its earlier level, or why that was not judged; empty if it does not apply."""
     doubt: str = ""
-    """Why a stall does not count as a violation; empty if there was none."""
+    """Why a run without a violation does not pass; empty if it does."""
+    properties: tuple[PropertyResult, ...] = ()
 
 
 class Simulation:
@@ -85,7 +87,7 @@ class Simulation:
         self.healed_ns = 0
         self._parts = options.get("parts")
         self._service_return = ""
-        self._doubt = ""
+        self._ending = end_of_run.Ending([])
 
     @property
     def steps(self) -> int:
@@ -143,7 +145,8 @@ class Simulation:
             unstarted=self.clients.unstarted.notes(self.loop.now_ns),
             slots=observer.oracles.compared_slots(),
             service_return=self._service_return,
-            doubt=self._doubt,
+            doubt=self._ending.doubt,
+            properties=self._ending.properties,
         )
 
     def _run(self) -> None:
@@ -392,7 +395,8 @@ class Simulation:
         case = end_of_run.case_of(
             self.plan, self.observer.ledger, self.observer.history, self.nemesis.faults, self.clients.places
         )
-        self.endings, self._doubt = end_of_run.judge_end_of_run(case)
+        self._ending = end_of_run.check_end_of_run(case, self.observer.oracles.compared_slots(), self.steps)
+        self.endings = self._ending.violations
 
     def _stop(self) -> None:
         for process in self.processes:

@@ -306,7 +306,7 @@ def test_pattern_for_receipts_must_match_once_something_is_learned(run, has_lear
     [
         (5, [], NODES, True),
         (HEALED_S, [], NODES, True),
-        (HEALED_S + 0.1, [], NODES, False),
+        (HEALED_S + 0.1, [], NODES, True),
         (5, [4], NODES, True),
         (5, [5], NODES, False),
         (5, [4, 6], NODES, False),

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from harness.paxos.checkers.end_of_run import Ledger, case_of, judge_end_of_run
+from harness.paxos.checkers.end_of_run import Ledger, case_of, check_end_of_run
 from harness.paxos.checkers.log_growth import LARGE_STATE_BYTES
 from harness.record.results import Violation
 from harness.record.rows import Command, FaultEvent, Operation
@@ -52,8 +52,10 @@ class Run:
         return {violation.rule for violation in self.violations_under(plan)}
 
     def violations_under(self, plan: Plan) -> list[Violation]:
-        violations, _ = judge_end_of_run(case_of(plan, self.ledger, self.history, self.faults, {CLIENT: 0}))
-        return violations
+        return self.ending(plan).violations
+
+    def ending(self, plan: Plan, compared_slots: int = 2):
+        return check_end_of_run(case_of(plan, self.ledger, self.history, self.faults, {CLIENT: 0}), compared_slots, 9)
 
 
 @pytest.fixture
@@ -267,3 +269,8 @@ def test_uncompacted_acceptor_log_is_excused_while_a_learner_is_unreachable() ->
     assert [one.agents for one in run.violations_under(plan) if one.rule == "liveness/log-not-cut"] == [("a0",)]
     run.faults.append(FaultEvent(HEALED + SECOND, "end", 0, "partition", ("l1",), {}))
     assert "liveness/log-not-cut" not in run.rules_under(plan)
+
+
+def test_run_whose_learners_were_never_compared_does_not_pass(run: Run) -> None:
+    assert run.ending(Plan()).doubt == ""
+    assert run.ending(Plan(), compared_slots=0).doubt.startswith("agreement not checked")
