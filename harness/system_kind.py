@@ -6,6 +6,7 @@ Generic code gets the plan's kind from ``kind_for``, and calls its methods. Each
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from types import ModuleType
 from typing import Any, Protocol
 lazy from pathlib import Path
@@ -14,6 +15,7 @@ lazy from harness.api.planning import TaskMaker
 lazy from harness.checkers.case import Case
 lazy from harness.checkers.outages.attribution import Witness
 lazy from harness.checkers.properties import Demands
+lazy from harness.checkers.recorded import missed_targets
 lazy from harness.consensus.clients import submissions
 lazy from harness.consensus.kind import CONSENSUS, CONSENSUS_WITH_CLIENTS
 lazy from harness.consensus.system import Consensus
@@ -27,8 +29,10 @@ lazy from harness.maelstrom.kind import MAELSTROM
 lazy from harness.paxos.kind import BUILT_IN_PAXOS
 lazy from harness.record.availability import Availability
 lazy from harness.record.explanation import Explanation
-lazy from harness.record.results import CheckResult, Violation
+lazy from harness.record.fault_reach import NodeEvent
+lazy from harness.record.results import CheckResult, FaultResult, Violation
 lazy from harness.record.terms import Term
+lazy from harness.redaction.masking import Mask
 lazy from harness.regression.measure import Measured
 lazy from harness.regression.system import costs
 lazy from harness.regression.system.service import Service
@@ -37,7 +41,9 @@ lazy from harness.runs.system_plan import PlanOptions
 lazy from harness.runs.trial_result import Trial
 lazy from harness.systems.kind import ANY_PROGRAM, AnyProgram
 lazy from harness.systems.system import Cluster, System
-lazy from nemesis.plan import Pace, Plan, SystemUsed
+lazy from harness.workloads.workload import Workload
+lazy from nemesis.faults import Fault
+lazy from nemesis.plan import Pace, Plan, SystemUsed, clock_range, validation
 lazy from nemesis.plan.reproducer import Symptom, Wait
 lazy from nemesis.strategy import Strategy
 lazy from paxos_impl.ipc.seq_queue import SeqQueue
@@ -80,6 +86,10 @@ class SystemKind(ABC):
     """The operations of its own workload that a node may answer without a quorum."""
     history_model: str | None = None
     """The model that an exported history names. None means the workload's model."""
+    first_node_number = 1
+    """The number in the name of a program's first node."""
+    stamp_decimals = 3
+    """The precision of the times in the logs of a run in real time."""
     gate_budget_s = 90.0
     """The processor time of each job in the gate's search of a user's system, unless ``--budget`` is given."""
 
@@ -87,20 +97,46 @@ class SystemKind(ABC):
     """Whether faults can depend on how the run unfolds (``until``, ``from_ns``, ``storm``)."""
     traces_protocol = False
     """Whether nodes report each protocol step. If so, triggers wait for steps instead of system calls and log lines."""
-    has_simulator = False
-    """Whether deterministic runs happen in memory and start no programs."""
-    has_system_file = False
-    """Whether a ``System`` describes it. Such a system has files, variables and secrets of its own."""
     checks_answers = True
     """Whether the verdict rests on the clients' answers, so that a run needs some from the time of its faults."""
-    children_are_agents = False
-    """Whether a fault on a forked process takes away one agent among many, and so leaves a majority."""
     checks_printed_lines = False
     """Whether verdicts and latencies come from the logs, which then need exact times and the process of each line."""
+    extends_workloads = True
+    """Whether a run adds its own last steps to a workload, such as an audit and a wait for the consumers."""
     asks_one_node = False
     """Whether each operation goes to a single node, so that its failure may say nothing about the others."""
-    has_planted_bugs = False
-    sends_malformed_requests = False
+
+    # Validating a plan.
+
+    @abstractmethod
+    def plan_problems(self, plan: Plan, members: validation.Members) -> Iterable[str]:
+        """What its systems cannot do of this plan, apart from single faults."""
+
+    @abstractmethod
+    def fault_problems(self, where: str, fault: Fault) -> Iterable[str]:
+        """What its systems cannot do of this fault."""
+
+    @abstractmethod
+    def trigger_problems(self, where: str, trigger: str) -> Iterable[str]:
+        """Why its backends cannot observe this well-formed trigger."""
+
+    @abstractmethod
+    def clock_limits(self, plan: Plan) -> list[clock_range.Limit]:
+        """How far a fault can move a node's clock."""
+
+    # What is tested.
+
+    def system_file(self, plan: Plan) -> SystemUsed | None:
+        """The ``System`` that describes the plan's system, with files, variables and secrets of its own."""
+        return None
+
+    def setting_names(self, plan: Plan) -> set[str]:
+        """The settings that ``--set`` can change."""
+        return set()
+
+    def built_in_code(self) -> str:
+        """The hash of the tested code if that is part of the harness, or else ""."""
+        return ""
 
     # Planning.
 
@@ -124,6 +160,10 @@ class SystemKind(ABC):
         """Generate the plan's faults. None leaves them to a strategy."""
         return None
 
+    def may_get_storms(self, plan: Plan) -> bool:
+        """Whether the search that has made this plan also makes plans with ``storm``."""
+        return plan.storm is not None
+
     def warnings(self, plan: Plan) -> Iterable[str]:
         """Likely mistakes in the system's definition."""
         return ()
@@ -145,6 +185,26 @@ class SystemKind(ABC):
     @abstractmethod
     def runner(self, backend: str) -> Runner:
         """What repeats a plan on that backend, to replay or shrink it."""
+
+    def reads_may_lag(self, workload: type[Workload]) -> bool:
+        """Whether the final reads of this workload get time to catch up."""
+        return workload.reads_may_lag
+
+    def adapt_load(self, workload: Workload) -> None:
+        """Change the workload before its first request. This runs in the load process."""
+        return
+
+    def keeping_unmasked_logs(self, run: Path) -> AbstractContextManager[None]:
+        """In this block, the logs of the run are also kept with their secrets, for the checks."""
+        return nullcontext()
+
+    def secrets_of_run(self, plan: Plan, run: Path) -> dict[str, str]:
+        """The secrets that the run has shown, as value -> name."""
+        return {}
+
+    def masking_may_change_checks(self, run: Path, mask: Mask) -> bool:
+        """Whether the checks could give other results once the run's secrets are masked."""
+        return False
 
     def client_code(self) -> Sequence[ModuleType]:
         """Import the modules that its methods use in a client process.
@@ -170,6 +230,34 @@ class SystemKind(ABC):
     def outages(self, case: Case) -> Availability | None:
         """The outages of a run whose history is not empty. None if they follow from the history."""
         return None
+
+    def node_events(self, case: Case) -> Iterable[NodeEvent]:
+        """The traced protocol steps that show when a quorum could have served."""
+        return ()
+
+    def leaves_node_up(self, evidence: Mapping[str, object]) -> bool:
+        """Whether a fault with this evidence has hit only one of a node's many agents, and so leaves a majority."""
+        return False
+
+    def why_unmeasured(self, case: Case) -> str:
+        """Why the clients' successes and latencies say nothing about the system, or ""."""
+        return ""
+
+    @abstractmethod
+    def elections_ns(self, case: Case) -> list[int]:
+        """When a node became the leader, by the best evidence."""
+
+    def fault_stats(self, case: Case, faults: tuple[FaultResult, ...]) -> Mapping[str, Any]:
+        """Additional statistics for the check that the faults took effect."""
+        return {}
+
+    def missed_fault_hint(self, case: Case, missing: Sequence[FaultResult]) -> str:
+        """A sentence of advice for faults without effect, or ""."""
+        return ""
+
+    @abstractmethod
+    def leader_advice(self, seen: missed_targets.LeaderEvidence) -> str:
+        """How to hit the leader, for a fault that has missed it."""
 
     def terms(self, case: Case) -> Sequence[Term]:
         """Who led when, for the plots, if the nodes neither trace it nor can be asked."""
@@ -222,6 +310,10 @@ class SystemKind(ABC):
     @abstractmethod
     def measure(self, plan: Plan) -> Measured:
         """Run the plan deterministically, and measure it."""
+
+    def worker_bytes(self) -> int | None:
+        """The memory limit of a worker that measures its plans. Programs would inherit one, so they get None."""
+        return None
 
     def service(self) -> type[Service]:
         """The class with which the gate measures a failover."""

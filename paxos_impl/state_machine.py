@@ -5,8 +5,8 @@ from collections.abc import Callable
 from typing import Any, ClassVar, Self
 
 from paxos_impl.errors import SetupError
-from paxos_impl.library.attributes import attributes_of
-from paxos_impl.library.methods import READ_ONLY_MARK, commands_of, no_such_command
+lazy from paxos_impl.library.attributes import attributes_of
+lazy from paxos_impl.library.methods import READ_ONLY_MARK, commands_of, no_such_command
 
 
 class StateMachine(ABC):  # noqa: B024 (subclasses may have abstract methods)

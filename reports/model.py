@@ -34,7 +34,7 @@ from harness.record.results import CheckResult, FaultResult, Results, ShrinkFact
 from harness.record.rows import NO_NODE, FaultEvent, RecordedRun
 from harness.record.service_level import ServiceLevel, service_level, side_loads_in, stored_causes
 from harness.record.unstarted import count_unstarted
-from harness.system_kind import kind_for
+from harness.system_kind import kind_for, kind_for_stored
 from harness.systems.loading.declared import NOTE, Declared
 from harness.text.lists import joined
 from nemesis.faults import KINDS, custom
@@ -221,9 +221,7 @@ class RunModel:
         """The name of the black-box node with this number; empty if there is none."""
         if not self.is_black_box or number == NO_NODE:
             return ""
-        cluster = self.plan.get("cluster") or {}
-        first_number = 0 if cluster.get("deployment") == "maelstrom" else 1
-        return f"n{first_number + number}"
+        return f"n{kind_for_stored(self.plan).first_node_number + number}"
 
     def fault_spans(self, begin_ns: int, end_ns: int) -> list[FaultSpan]:
         """The faults that were active at some point in this interval, each with its start and end time."""

@@ -5,8 +5,6 @@ from pathlib import Path
 from typing import Any
 
 from harness.api.options import PathLike
-from harness.checkers.histories.files import check_file
-from harness.checkers.histories.source import is_history_folder
 from harness.errors import UserError
 from harness.own_files import errors_of
 from harness.record.results import CheckResult
@@ -14,6 +12,8 @@ from harness.record.store import find_run
 from harness.runs.checking import check_stored_run, render
 from harness.runs.result import RunResult
 from harness.trust import reading
+lazy from harness.checkers.histories.files import check_file
+lazy from harness.checkers.histories.source import is_history_folder
 
 
 def check(target: PathLike, *, trust: bool = False, **options: Any) -> RunResult | CheckResult:

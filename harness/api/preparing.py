@@ -21,7 +21,7 @@ from harness.systems.validation.likely_dependencies import missing_trust
 from harness.workers.deadline import OutOfTime, deadline
 from harness.workers.pool import call_within_deadline
 from harness.workloads.catalogue import likely_workload
-from harness.workloads.specified.workload import SpecifiedWorkload
+from harness.workloads.workload import is_specified_class
 from nemesis.plan import Pace, Plan
 
 
@@ -88,7 +88,7 @@ def _preflight(plan: Plan, backend: str, store: Path, listener: Listener) -> tup
     if hint := _missing_trust(plan):
         tell(hint)
     workload = likely_workload(system_used(plan).workload)
-    if workload is not None and issubclass(workload, SpecifiedWorkload):
+    if workload is not None and is_specified_class(workload):
         from harness.runs.preflight.check import check_specification  # few runs need it
 
         listener.busy(f"trying {workload.description.name} with one client")
@@ -98,7 +98,7 @@ def _preflight(plan: Plan, backend: str, store: Path, listener: Listener) -> tup
 
 def _missing_trust(plan: Plan) -> str:
     """A hint if the system seems to lack ``trusted``. Raises UserError if that has a mistake."""
-    if plan.cluster.deployment != "system" or is_bundled(plan):
+    if is_bundled(plan):
         return ""
     system = system_of(plan)
     cluster = planned_cluster(plan, system)

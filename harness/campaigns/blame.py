@@ -7,8 +7,8 @@ from harness.findings.signature import Cause
 from harness.findings.symptoms import is_same
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import Symptom
-from nemesis.strategies.storm.episode import stimulus_in
-from nemesis.strategies.storm.features import (
+lazy from nemesis.strategies.storm.episode import stimulus_in
+lazy from nemesis.strategies.storm.features import (
     BASIC_FEATURES,
     FORMING_FAULTS,
     LARGE_VALUES,

@@ -10,7 +10,6 @@ import msgspec
 from harness.backends.virtual.fingerprint import file_hashes
 from harness.record.campaign_database import read_document
 from harness.system_kind import kind_for
-from harness.workers.transfer import code_hash
 from nemesis.plan import Plan
 from nemesis.plan.data import with_system_of
 
@@ -46,8 +45,8 @@ class Build(msgspec.Struct):
 
 def current_build(plan: Plan, earlier: Build) -> Build:
     """The build that the plan would run now. It keeps the label of ``earlier`` if nothing has changed."""
-    if kind_for(plan).has_simulator:  # the tested code is part of the harness
-        build = Build(_hash(code_hash(), plan.mutant))
+    if code := kind_for(plan).built_in_code():
+        build = Build(_hash(code, plan.mutant))
         is_comparable = bool(earlier.label)
     else:
         build = Build(_hash(with_system_of(Plan(), plan).system))

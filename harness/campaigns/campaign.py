@@ -17,7 +17,6 @@ from harness.campaigns.advice import gaps_of
 from harness.campaigns.build import Build, current_build
 from harness.campaigns.clock import CampaignClock
 from harness.campaigns.coordinator import Coordinator, Progress, Work
-from harness.campaigns.crash_images.hand_over import read_untested, write_untested
 from harness.campaigns.earlier import EarlierCampaign
 from harness.campaigns.explainer import Explainer
 from harness.campaigns.history import History
@@ -46,6 +45,7 @@ from harness.workers.interrupt import deferred_interrupts
 from harness.workers.pool import WORKER_BYTES, WorkerDied, call_within_deadline, local_executor
 from harness.workers.transfer import code_hash
 from nemesis.plan import Plan
+lazy from harness.campaigns.crash_images.hand_over import read_untested, write_untested
 
 RETEST_SHARE = 0.6
 """The share of a time limit that retesting inherited findings may take."""
@@ -255,6 +255,7 @@ def _open_ledger(
 ) -> Ledger:
     """Commit all that the campaign inherits. Only then may it become the latest."""
     build = current_build(today, earlier.build if earlier else Build())
+    had_storms = memory.sites.episodes > 0
     if earlier is not None and (not build.label or build.label != earlier.build.label):
         memory.note_rebuild()
     unknown = [one for one in (earlier.findings if earlier else ()) if not triage.grouping.is_known(one)]
@@ -263,7 +264,7 @@ def _open_ledger(
         triage.inherit(finding, partial(on_todays_system, today=today))
     mutant = today.mutant.id if today.mutant else None
     ledger = Ledger(system, runner, state, store, memory, triage, history, build, gaps_of(today), mutant)
-    if earlier is not None:
+    if earlier is not None and had_storms:
         ledger.crash_tests.inherited = read_untested(earlier.directory, partial(on_todays_system, today=today))
     ledger.commit()
     if not state.is_saved:
@@ -337,12 +338,14 @@ def _causes_and_cost(runner: Runner, run: Path) -> tuple[Results | None, float]:
 
 def _finish(ledger: Ledger, result: CampaignResult, *, has_error: bool) -> None:
     store = ledger.store
-    ledger.crash_tests.drop_images()
+    if ledger.has_crash_tests:
+        ledger.crash_tests.drop_images()
     shown = " ".join(group.first.sentence for group in result.undecided)
     store.clear_scratch(keep_records=has_error, messages=shown)  # on a full disk, this may make room for the commit
     store.sync_all_with_next_commit()
     ledger.commit(result)
     store.export_documents()
     store.export_logs()
-    write_untested(store.directory, ledger.crash_tests.untested())
+    if ledger.has_crash_tests:
+        write_untested(store.directory, ledger.crash_tests.untested())
     result.unwritten = store.unwritten

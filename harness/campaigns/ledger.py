@@ -11,8 +11,6 @@ from msgspec.structs import replace
 
 from harness.campaigns.advice import Gaps, advice
 from harness.campaigns.build import BUILD, Build
-from harness.campaigns.crash_images.backlog import LOG, Backlog
-from harness.campaigns.crash_images.job import CrashJob, Outcome
 from harness.campaigns.history import History
 from harness.campaigns.memory import CampaignMemory
 from harness.campaigns.store import CampaignStore
@@ -31,8 +29,10 @@ from harness.record.search_files import EPISODES
 from harness.runs.failure_inbox import FailedRun, Inbox, has_new_symptom
 from harness.workers.interrupt import deferred_interrupts
 from nemesis.strategies.storm.table.cells import State
-from nemesis.strategies.storm.table.request_rows import roles_without_steps
 from nemesis.strategies.storm.table.summary import summarize
+lazy from harness.campaigns.crash_images.backlog import LOG, Backlog
+lazy from harness.campaigns.crash_images.job import CrashJob, Outcome
+lazy from nemesis.strategies.storm.table.request_rows import roles_without_steps
 
 MAX_MISMATCHES = 20
 MAX_VOID_REASONS = 20
@@ -65,9 +65,21 @@ class Ledger:
         self._has_new_files = True
         self._failed_images: dict[int, str] = {}
         """The number of a crash test -> the directory of its record."""
-        self.crash_tests = Backlog(self.memory, self.store.scratch / "images")
+        self._crash_tests: Backlog | None = None
         table = self.state.table = summarize(self.memory.sites.table)
         self.state.inherited_cells = table.cells - table.open if table else 0
+
+    @property
+    def has_crash_tests(self) -> bool:
+        """Only storms take crash images, so most campaigns never load that code."""
+        return self._crash_tests is not None
+
+    @property
+    def crash_tests(self) -> Backlog:
+        """The first use makes the backlog."""
+        if self._crash_tests is None:
+            self._crash_tests = Backlog(self.memory, self.store.scratch / "images")
+        return self._crash_tests
 
     def add(self, task: Task, row: RunRow) -> bool:
         """Add a finished run. Returns whether it is the first of a new finding."""
@@ -168,6 +180,8 @@ class Ledger:
         return replace(excuse, incidents=tuple(incidents))
 
     def _untested_roles(self) -> list[Excuse]:
+        if not self.memory.sites.table.sections:
+            return []
         roles = [role or "the application" for role in roles_without_steps(self.memory.sites.table)]
         if not roles:
             return []

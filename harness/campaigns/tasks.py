@@ -19,7 +19,6 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from harness.campaigns.crash_images.source import attempt_with_images
 from harness.campaigns.memory import learned_in, remembering
 from harness.checkers.not_tried import not_tried
 from harness.errors import HarnessFault, UserError
@@ -44,7 +43,8 @@ from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
-from nemesis.strategies.storm.fitting import fitted
+lazy from harness.campaigns.crash_images.source import attempt_with_images
+lazy from nemesis.strategies.storm.fitting import fitted
 
 LITTLE_MEMORY = "if memory is short, free some or run fewer at once (--jobs)"
 
@@ -175,7 +175,7 @@ def run_task(task: Task, hang_s: float = HANG_S, runner: Runner | None = None, s
             return replace(row, directory="", archive=archived(Path(row.directory))) if row.directory else row
     began_s = processor_time.used_s()
     with reported_by_caller(), nullcontext() if runner.in_memory else remembering(task.memory) as memory:
-        if memory:
+        if memory and plan.storm:
             plan = fitted(plan, memory, starts_short=task.starts_short, spent_calls=task.spent_calls)
         run = functools.partial(runner.attempt, plan, scratch, generated=task.generated, limit_s=hang_s)
         attempt, images = attempt_with_images(run, task.images) if task.images and plan.storm else (run(), b"")

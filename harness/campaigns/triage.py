@@ -27,6 +27,7 @@ from harness.findings.symptoms import Failure, is_damage, is_same, is_specific
 from harness.record.results import Verdict
 from harness.record.safety import is_safety_rule
 from harness.stored.plans import load_plan
+from harness.system_kind import kind_for
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import Symptom
 
@@ -123,7 +124,8 @@ class Triage:
             if explaining in counted:  # a run counts once for each finding
                 explaining.finding.add_rules(member.rules)
                 continue
-            if not counted and not row.crash_test:  # a crash test has ended no run
+            has_ended_run = not counted and not row.crash_test
+            if has_ended_run and kind_for(plan).may_get_storms(plan):
                 self._blame.add(member.failure.symptom, member.before, plan)
                 self._memory.blame(self._blame.failures_by_feature())
             group = self.grouping.add(member)

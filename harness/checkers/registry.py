@@ -21,10 +21,8 @@ from harness.checkers.blackbox import (
     log_agreement,
     lost_writes,
     not_formed,
-    protocol,
     recovery,
     set_up,
-    specified_durability,
     user_checkers,
 )
 from harness.checkers.case import Case
@@ -35,6 +33,7 @@ from harness.record.unmasked_checks import with_unmasked_checks
 from harness.system_kind import kind_for
 from harness.trust import UntrustedCode
 from nemesis.plan import Plan
+lazy from harness.checkers.blackbox import specified_durability
 
 Check = Callable[[Case], CheckResult]
 
@@ -65,8 +64,6 @@ def entries(modules: Iterable[ModuleType]) -> list[tuple[str, str, Check]]:
 
 
 BLACK_BOX_CHECKS = entries((*BLACK_BOX, *EVERY_SYSTEM))
-MAELSTROM_CHECK = (protocol.NAME, protocol.ABOUT, protocol.check)
-"""Also runs if the program speaks Maelstrom's protocol."""
 
 
 def judge(run: RecordedRun, plan: Plan) -> tuple[CheckResult, ...]:
@@ -80,12 +77,14 @@ def check_case(case: Case) -> tuple[CheckResult, ...]:
     return with_unmasked_checks(case.run.directory, results)
 
 
-def check_black_box(case: Case, without: Collection[str] = ()) -> tuple[CheckResult, ...]:
+def check_black_box(
+    case: Case, without: Collection[str] = (), more: Iterable[ModuleType] = ()
+) -> tuple[CheckResult, ...]:
+    """``without``: the names of checks to leave out. ``more``: further checkers, which run after the usual ones."""
     if case.notes(not_formed.NOTE):  # there was no load
         results = run_all(entries((dependencies, crashes, recovery)), case)
         return tuple(dependencies.without_consequences(case, results))
-    maelstrom = [MAELSTROM_CHECK] if case.plan.cluster.deployment == "maelstrom" else []
-    results = run_all((entry for entry in (*BLACK_BOX_CHECKS, *maelstrom) if entry[0] not in without), case)
+    results = run_all((entry for entry in (*BLACK_BOX_CHECKS, *entries(more)) if entry[0] not in without), case)
     results += user_checkers.check_all(case, taken=[result.name for result in results])
     results = dependencies.without_consequences(case, results)
     return tuple(specified_durability.confirmed(explain_all(case, results)))

@@ -38,8 +38,7 @@ from harness.record.unstarted import Unstarted
 from harness.systems.loading.hooks import client_nodes
 from harness.systems.system import Cluster, System, has_cluster_client
 from harness.workloads.extras import side_loads_of
-from harness.workloads.specified.workload import SpecifiedWorkload
-from harness.workloads.workload import Request, Workload
+from harness.workloads.workload import Request, Workload, is_specified
 from nemesis.draws import Draw, stream
 from nemesis.faults.clients import UNANSWERED
 from nemesis.plan import Plan
@@ -72,7 +71,7 @@ class BlackBoxClients:
         """Position -> the node's number in the history."""
         self.cluster = cluster
         self.workload = workload
-        if isinstance(workload, SpecifiedWorkload):
+        if is_specified(workload):
             workload.stored_examples = plan.workload.examples
             workload.reads_everything = not plan.workload.quick_ending
         self.side_loads = {
@@ -299,7 +298,7 @@ class BlackBoxClients:
         }
 
     def _unanswered(self) -> dict[str, int]:
-        if not isinstance(self.workload, SpecifiedWorkload) or self.workload.requests.keys.retire:
+        if not is_specified(self.workload) or self.workload.requests.keys.retire:
             return {}
         return {UNANSWERED: self.workload.requests.keys.most_unanswered()}
 

@@ -21,8 +21,8 @@ from harness.redaction.masking import cut
 from harness.systems.loading.hooks import trusted_names
 from harness.systems.system import Cluster, Node, Refused, System
 from harness.workloads.answers import UnreadableAnswer
-from harness.workloads.specified.workload import SpecifiedWorkload
-from harness.workloads.workload import Request, Workload, ask
+from harness.workloads.workload import Request, Workload, ask, is_specified
+lazy from harness.workloads.specified.workload import SpecifiedWorkload
 
 
 class Caller:
@@ -58,7 +58,7 @@ class Caller:
         try:
             if client.connection is None:
                 client.connection = attempt(self.system.connect, node, self.cluster)
-            if isinstance(workload, SpecifiedWorkload):
+            if is_specified(workload):
                 return Outcome("ok", answer=_specified_answer(workload, client.connection, request))
             answer = recordable(attempt(ask, client.connection, request, yields=[]))
             return Outcome("ok", answer=workload.convert(request, answer))

@@ -16,8 +16,7 @@ from typing import Any, NamedTuple
 from harness.clients.black_box import BlackBoxClients
 from harness.clients.courier import Courier
 from harness.clients.ledger import observes
-from harness.workloads.specified.workload import SpecifiedWorkload
-from harness.workloads.workload import Request
+from harness.workloads.workload import Request, is_specified
 from nemesis.draws import choice, stream
 from nemesis.faults.clients import EVERY_OPERATION
 
@@ -173,12 +172,12 @@ class Duels:
 
     def _new_key(self) -> Any:
         """None leaves the choice to the workload."""
-        return self._workload.requests.keys.unused() if isinstance(self._workload, SpecifiedWorkload) else None
+        return self._workload.requests.keys.unused() if is_specified(self._workload) else None
 
     def _request(self, name: str, key: Any, like: Request | None = None) -> Request | None:
         """``like``: a call whose arguments to share. The caller holds the clients' lock."""
         workload = self._workload
-        if isinstance(workload, SpecifiedWorkload) and name in workload.description.operations:
+        if is_specified(workload) and name in workload.description.operations:
             return workload.requests.call_on(name, key, like)
         request = workload.next_of(self._clients.plan.workload.clients, name)
         return request if request is None or key is None else workload.with_key(request, key)

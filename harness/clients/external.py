@@ -30,10 +30,9 @@ from harness.systems.launching.node_command import client_command
 from harness.systems.loading.find import SystemMistake
 from harness.systems.system import Cluster, Node, Refused, System
 from harness.workloads.answers import UnreadableAnswer
-from harness.workloads.specified.workload import SpecifiedWorkload
 from harness.workloads.version_replies import WATCH
 from harness.workloads.watch import STREAM_KEY
-from harness.workloads.workload import Workload
+from harness.workloads.workload import Workload, is_specified_class
 
 LOGGED_BYTES = 8 << 20
 NEW_PER_NODE = 6
@@ -83,7 +82,7 @@ class ClientPrograms:
         self, system: System, workload: type[Workload], timeout_s: float, folder: str, environment: dict[str, str]
     ) -> None:
         self.workload = workload
-        self._is_specified = issubclass(workload, SpecifiedWorkload)
+        self._is_specified = is_specified_class(workload)
         self.timeout_s = timeout_s
         self._system = system
         self._folder = folder

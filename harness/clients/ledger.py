@@ -19,8 +19,7 @@ from harness.record.availability import READS, kind_of
 from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, TIMED_OUT, Operation, OperationType
 from harness.workloads.answers import UnreadableAnswer
 from harness.workloads.specified.calls import recorded_name
-from harness.workloads.specified.workload import SpecifiedWorkload
-from harness.workloads.workload import Request, Workload
+from harness.workloads.workload import Request, Workload, is_specified
 from nemesis.faults.clients import MAX_RECENT
 
 OBSERVING = frozenset({"read", "poll", "vread", "watch", "final-watch"})
@@ -29,13 +28,13 @@ OBSERVING = frozenset({"read", "poll", "vread", "watch", "final-watch"})
 
 def observes(workload: Workload, request: Request) -> bool:
     """Whether the request changes nothing."""
-    if isinstance(workload, SpecifiedWorkload):
+    if is_specified(workload):
         return request.f in workload.queries
     return request.function in OBSERVING
 
 
 def _reads_of(workload: Workload) -> frozenset[str]:
-    if isinstance(workload, SpecifiedWorkload):
+    if is_specified(workload):
         return frozenset(map(recorded_name, workload.queries))
     return READS
 
@@ -100,7 +99,7 @@ class Ledger:
             self.counts["invoke"] += 1
             if not observes(self._workload, request):
                 self.changed_keys.append(request.key)
-        if isinstance(self._workload, SpecifiedWorkload) and client.index != NOT_IN_LOAD:
+        if is_specified(self._workload) and client.index != NOT_IN_LOAD:
             self._workload.sent(request)
         if client.is_recorded:
             self._record(self._row(client, request, "invoke", now_ns, intended_ns=min(intended_ns, now_ns)))
@@ -159,7 +158,7 @@ class Ledger:
 
     def _inform(self, workload: Workload, client: Client, request: Request, outcome: Outcome) -> Outcome:
         """Returns the outcome to record, which is ``info`` if the workload cannot use the answer."""
-        if isinstance(workload, SpecifiedWorkload):
+        if is_specified(workload):
             workload.ended(client.index, request, outcome.type, outcome.answer)
         elif outcome.type == "fail":
             workload.refused(client.index, request)

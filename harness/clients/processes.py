@@ -25,7 +25,6 @@ from harness.clients.pollers import POLL_S, LeaderPoller, ReadinessPoller, Setup
 from harness.clients.recent_reads import RecentReads
 from harness.clients.resuming import EARLIER_HISTORY, resume
 from harness.clients.rewrites import Rewrites
-from harness.clients.script import Script
 from harness.clients.side_loads import start_side_loads
 from harness.clients.size_trials import SizeTrials
 from harness.clients.stand_ins import StandIns
@@ -41,9 +40,10 @@ from harness.systems.loading.hooks import CLIENT_IS_WRONG, client_nodes, has_hoo
 from harness.systems.loading.setup_state import StateWatcher
 from harness.systems.system import Cluster, Node, System, defines_leader, functions_of
 from harness.workloads.catalogue import find_workload
-from harness.workloads.specified.workload import SpecifiedWorkload
+from harness.workloads.workload import is_specified
 from nemesis.draws import stream
 from paxos_impl.ipc.seq_queue import SeqQueue
+lazy from harness.clients.script import Script
 
 REPORT_NS = 100_000_000
 IDLE_S = 5.0
@@ -80,8 +80,7 @@ class _Load:
         self._writer = RowWriter(Path(directory) / "history" / "clients.rows")
         self._unwritten: list[Operation] = []
         generator = find_workload(workload)(stream(f"{plan.seed}/workload"), "v", plan.workload.clients)
-        if kind_for(plan).checks_printed_lines:
-            generator.use_numbers()
+        kind_for(plan).adapt_load(generator)
         self._clients = BlackBoxClients(plan, system, cluster, generator, self._unwritten.append)
         self._actions = Actions(system, cluster)
         self._verifier = Verifier(self._clients)
@@ -237,7 +236,7 @@ class _Load:
             report[rewrites.HAS_SUSPECTS] = True
         if self._rewrites is not None:
             report[rewrites.NOTE] = self._rewrites.outcome()
-        if isinstance(workload, SpecifiedWorkload) and workload.unread:
+        if is_specified(workload) and workload.unread:
             report["unread"] = workload.unread
         return report
 

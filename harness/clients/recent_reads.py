@@ -9,8 +9,7 @@ from contextlib import closing
 from harness.clients.black_box import BlackBoxClients
 from harness.clients.courier import Courier
 from harness.clients.ledger import observes
-from harness.workloads.specified.workload import SpecifiedWorkload
-from harness.workloads.workload import Request
+from harness.workloads.workload import Request, is_specified
 from nemesis.faults.clients import MAX_RECENT
 
 RETRY_S = 0.05
@@ -44,7 +43,7 @@ class RecentReads:
         with self._clients.lock:
             keys = list(self._clients.ledger.changed_keys)[-changes:]
             reads = [request for request in workload.last(0) if request.key in keys]
-            if isinstance(workload, SpecifiedWorkload):
+            if is_specified(workload):
                 return [request for request in reads if observes(workload, request)][:MAX_RECENT]
             reads = [request for request in reads if not request.arguments]
             return [request for request in reads if observes(workload, request) and workload.weights.get(request.f)]

@@ -10,6 +10,8 @@ lazy from harness.campaigns.advice import Gaps
 lazy from harness.checkers.case import Case
 lazy from harness.checkers.outages.attribution import Witness
 lazy from harness.checkers.properties import Demands
+lazy from harness.checkers.recorded import missed_targets
+lazy from harness.checkers.recorded.evidence import one_process_hint
 lazy from harness.consensus import fault_model, instance_grid, pacing, planning, searches, shrinking, system_mistakes
 lazy from harness.consensus.checkers import crashed_agents, leaders, outages, registry, situations
 lazy from harness.consensus.checkers.demands import consensus_demands
@@ -28,14 +30,17 @@ lazy from harness.failures.explaining.subject import Subject
 lazy from harness.failures.reproducing.runner import Best
 lazy from harness.failures.reproducing.variations import Paced
 lazy from harness.record.availability import Availability
-lazy from harness.record.results import CheckResult, Violation
+lazy from harness.record.results import CheckResult, FaultResult, Violation
 lazy from harness.record.terms import Term
 lazy from harness.regression.system.service import Service
 lazy from harness.runs.run import ProcedureClass
 lazy from harness.runs.system_plan import PlanOptions
 lazy from harness.systems.system import Cluster, System
+lazy from harness.workloads.workload import Workload
+lazy from nemesis.faults import Fault
 lazy from nemesis.plan import Pace, Plan
 lazy from nemesis.plan.reproducer import Wait
+lazy from nemesis.targets.child_processes import HIT
 lazy from reports.model import RunModel
 lazy from reports.paxos.agreement import Slots
 
@@ -44,8 +49,11 @@ class PrintsItsLog(AnyProgram):
     """What the two kinds below share: the checks read the promises, votes and decisions that the agents print."""
 
     name = "consensus"
-    children_are_agents = True
+    stamp_decimals = 6
     checks_printed_lines = True
+
+    def fault_problems(self, where: str, fault: Fault) -> Iterable[str]:
+        return ()
 
     def mistakes(self, system: System) -> Iterable[str]:
         return system_mistakes.consensus_mistakes(system)
@@ -75,6 +83,9 @@ class PrintsItsLog(AnyProgram):
     def first_to_start(self, system: System, cluster: Cluster) -> list[int]:
         return []
 
+    def adapt_load(self, workload: Workload) -> None:
+        workload.use_numbers()
+
     def client_code(self) -> Sequence[ModuleType]:
         return *super().client_code(), system_mistakes, submissions
 
@@ -95,6 +106,19 @@ class PrintsItsLog(AnyProgram):
 
     def why_faults_missed(self, case: Case) -> str:
         return crashed_agents.why_faults_missed(case)
+
+    def missed_fault_hint(self, case: Case, missing: Sequence[FaultResult]) -> str:
+        return one_process_hint(case, missing)
+
+    def leaves_node_up(self, evidence: Mapping[str, object]) -> bool:
+        return HIT in evidence
+
+    def leader_advice(self, seen: missed_targets.LeaderEvidence) -> str:
+        if seen.is_polled or seen.is_logged:
+            return missed_targets.WAIT_FOR_LEADER
+        if seen.has_pattern:
+            return super().leader_advice(seen)
+        return 'use the target step:proposer in an episode, or declare log_events = {"elected": PATTERN}'
 
     def slots(self, model: RunModel) -> Slots | None:
         return instance_grid.instances(model)
@@ -144,6 +168,9 @@ class LogWithClients(PrintsItsLog):
     """The file also has a client. Its answers give the latency and the outages, as for any program."""
 
     gate_budget_s = 30.0
+
+    def may_get_storms(self, plan: Plan) -> bool:
+        return True
 
     def procedure(self) -> ProcedureClass:
         return ProcedureWithClients

@@ -1,6 +1,6 @@
 """The built-in Paxos as a kind of system."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 lazy from pathlib import Path
 
 from harness.system_kind import Options, SystemKind
@@ -8,6 +8,7 @@ lazy from harness.api.planning import TaskMaker
 lazy from harness.checkers.case import Case
 lazy from harness.checkers.outages.attribution import Witness
 lazy from harness.checkers.properties import Demands
+lazy from harness.checkers.recorded import availability, missed_targets
 lazy from harness.failures.explaining.explain import Progress
 lazy from harness.failures.reproducing.runner import Runner
 lazy from harness.paxos import explaining, measure, planning, runners
@@ -17,10 +18,14 @@ lazy from harness.paxos.checkers.outage_witness import PaxosWitness
 lazy from harness.paxos.procedure import PaxosProcedure
 lazy from harness.paxos.strategies import catalogue
 lazy from harness.record.explanation import Explanation
+lazy from harness.record.fault_reach import NodeEvent
 lazy from harness.record.results import CheckResult
 lazy from harness.regression.measure import Measured
 lazy from harness.runs.run import ProcedureClass
-lazy from nemesis.plan import Plan, SystemUsed
+lazy from harness.workers.pool import WORKER_BYTES
+lazy from harness.workers.transfer import code_hash
+lazy from nemesis.faults import Fault
+lazy from nemesis.plan import Plan, SystemUsed, clock_range, episode_validation, validation
 lazy from nemesis.plan.reproducer import Symptom
 lazy from nemesis.strategy import Strategy
 
@@ -34,9 +39,26 @@ class BuiltInPaxos(SystemKind):
     weak_reads = ("local-read",)
     history_model = "multi-paxos"
     traces_protocol = True
-    has_simulator = True
-    has_planted_bugs = True
-    sends_malformed_requests = True
+
+    def plan_problems(self, plan: Plan, members: validation.Members) -> Iterable[str]:
+        return validation.clockless_plan_problems(plan, members)
+
+    def fault_problems(self, where: str, fault: Fault) -> Iterable[str]:
+        if fault.until is not None or fault.from_ns is not None:
+            yield (
+                f"{where}: until and from_ns need a plan with a system; for the built-in Paxos, use a trigger on one of "
+                "its protocol steps"
+            )
+        yield from episode_validation.without_printed_steps(where, fault)
+
+    def trigger_problems(self, where: str, trigger: str) -> Iterable[str]:
+        return validation.unobservable_in_paxos(where, trigger)
+
+    def clock_limits(self, plan: Plan) -> list[clock_range.Limit]:
+        return clock_range.limits_without_date()
+
+    def built_in_code(self) -> str:
+        return code_hash()
 
     def tasks(self, named: str | SystemUsed, given: Options, backend: str | None, simulated: bool) -> TaskMaker:
         return planning.tasks(named, given, backend, simulated)
@@ -65,6 +87,15 @@ class BuiltInPaxos(SystemKind):
     def outage_witness(self, case: Case) -> Witness:
         return PaxosWitness(case)
 
+    def node_events(self, case: Case) -> Iterable[NodeEvent]:
+        return availability.traced_events(case)
+
+    def elections_ns(self, case: Case) -> list[int]:
+        return [event.time_ns for trace in case.trace.values() for event in trace.of_kinds("leader")]
+
+    def leader_advice(self, seen: missed_targets.LeaderEvidence) -> str:
+        return missed_targets.WAIT_FOR_LEADER
+
     def counts(self, case: Case) -> Mapping[str, object]:
         return registry.counts(case)
 
@@ -76,6 +107,9 @@ class BuiltInPaxos(SystemKind):
 
     def measure(self, plan: Plan) -> Measured:
         return measure.measure_simulated(plan)
+
+    def worker_bytes(self) -> int:
+        return WORKER_BYTES
 
 
 BUILT_IN_PAXOS = BuiltInPaxos()

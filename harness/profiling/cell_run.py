@@ -4,7 +4,6 @@ import shutil
 from pathlib import Path
 from typing import NamedTuple
 
-from harness.checkers.blackbox.failovers import logged_leaders
 from harness.checkers.case import Case
 from harness.checkers.latencies import due_latencies_ns
 from harness.checkers.recorded import evidence
@@ -60,7 +59,7 @@ def run_cell(job: Job) -> Observed:
     ends_ns = [fault.end_ns for fault in results.faults if fault.end_ns is not None]
     zero_ns = results.started_ns + min(begins_ns, default=WARM_UP_NS)
     healed_ns = results.started_ns + min(ends_ns, default=job.plan.duration_ns)
-    elections_ns = tuple(time_ns - zero_ns for time_ns in _elections_ns(case))
+    elections_ns = tuple(time_ns - zero_ns for time_ns in kind_for(case.plan).elections_ns(case))
     workload = next((row.evidence["name"] for row in case.notes("workload")), "")
     impact = _impact(case, results, zero_ns, job.hold_ns)
     return Observed(outcome, why, _due_operations(case, zero_ns, healed_ns), elections_ns, workload, impact)
@@ -112,10 +111,3 @@ def _due_operations(case: Case, zero_ns: int, healed_ns: int) -> tuple[Due, ...]
         is_served = attempt.ok and attempt.ended_ns < healed_ns - zero_ns
         operations.append(Due(attempt.due_ns, attempt.ended_ns if is_served else None, attempt.is_weak))
     return tuple(operations)
-
-
-def _elections_ns(case: Case) -> list[int]:
-    """From the best source: the protocol's trace, the nodes' logs, or the polls of ``leader()``, which may miss some."""
-    if kind_for(case.plan).traces_protocol:
-        return [event.time_ns for trace in case.trace.values() for event in trace.of_kinds("leader")]
-    return [row.time_ns for row in logged_leaders(case) or case.notes("leader") if row.targets]

@@ -13,7 +13,6 @@ from harness.failures.reproducing.backend_choice import deterministic_backend, n
 from harness.profiling.profiler import Subject, system_text
 from harness.system_kind import kind_for
 from harness.systems.loading.find import parse_settings
-from harness.systems.loading.from_plan import system_of
 from nemesis.plan import Plan
 
 
@@ -57,4 +56,4 @@ def _options_of_each(systems: Sequence[str], given: dict[str, Any]) -> list[dict
 
 
 def _setting_names(plan: Plan) -> set[str]:
-    return set(system_of(plan).settings) if kind_for(plan).has_system_file else set()
+    return kind_for(plan).setting_names(plan)

@@ -16,7 +16,6 @@ from nemesis.faults.evidence import NOT_LANDED
 from nemesis.faults.messages import WHICH_LINKS, WITHIN
 from nemesis.faults.partition import CUT_LINKS
 from nemesis.plan import Plan, members
-from nemesis.targets.child_processes import HIT
 
 CLIENTS = ALL_CLIENTS
 """The clients, as one end of a link."""
@@ -86,7 +85,7 @@ def obstacles(
     for fault in faults:
         for link in _cut_links(fault, plan, names):
             yield (fault.begin_ns, fault.end_ns), Obstacle("cut", *link)
-        if HIT in fault.evidence and kind_for(plan).children_are_agents:
+        if kind_for(plan).leaves_node_up(fault.evidence):
             continue
         for node in fault.targets:
             yield from _on_node(fault, node, takedowns.get(node, []), exits.get(node, []), end_ns)

@@ -36,7 +36,7 @@ from harness.runs.plan_file import complete_plan, without_defaults
 from harness.runs.system_plan import PlanOptions, system_used
 from harness.stored.baselines import doubt_about_load
 from harness.system_kind import kind_for
-from harness.workers.pool import WORKER_BYTES, Pool, WorkerDied, local_executor
+from harness.workers.pool import Pool, WorkerDied, local_executor
 from nemesis.plan import PLAN_VERSION, Plan, Plant
 from nemesis.strategies import generate
 
@@ -240,7 +240,8 @@ def measure_all(
             for index, plan in enumerate(plans):
                 finish(index, run_plan(plan, tuple(salts)))
         else:
-            limit = WORKER_BYTES if all(kind_for(plan).has_simulator for plan in plans) else None
+            limits = {kind_for(plan).worker_bytes() for plan in plans}
+            limit = limits.pop() if len(limits) == 1 else None
             with Pool[int](partial(local_executor, jobs, limit)) as pool:
                 run = partial(run_plan, salts=tuple(salts))
                 for index, result in pool.run(((index, run, plan) for index, plan in enumerate(plans)), jobs):

@@ -12,8 +12,8 @@ from harness.checkers.blackbox.read_series import EARLY_ROUND
 from harness.record import rewrites
 from harness.runs.read_back import FINAL_READS_FACTOR, ReadBack
 from harness.runs.run import Run
-from harness.workloads.specified.workload import SpecifiedWorkload
-from harness.workloads.workload import Workload
+from harness.system_kind import kind_for
+from harness.workloads.workload import Workload, is_specified_class
 from nemesis.faults.clients import ClientHost
 from nemesis.plan import SECOND
 from nemesis.recovery.deadline import Deadline
@@ -32,15 +32,14 @@ class Audit:
         """Whether a check takes the last round of reads for the final state. No change may then follow in the history."""
 
     def adopt(self, workload: type[Workload], *, may_lag: bool) -> None:
-        """Maelstrom's workloads keep Maelstrom's rules."""
         plan = self._run.plan
-        if plan.workload.quick_ending or plan.cluster.deployment == "maelstrom":
+        if plan.workload.quick_ending or not kind_for(plan).extends_workloads:
             return
         self._has_old_keys = workload.old_keys is not Workload.old_keys and not plan.calls
         has_final_reads = plan.has_final_calls or not plan.calls
         self._reads.asks_model = may_lag and has_final_reads and not workload.final_reads_write
         self.needs_complete_last_round = may_lag
-        if issubclass(workload, SpecifiedWorkload):
+        if is_specified_class(workload):
             self._reads.asks_model &= bool(workload.queries_with(plan.workload.examples))
             self.needs_complete_last_round |= bool(workload.description.history_invariants)
 

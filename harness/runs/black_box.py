@@ -24,7 +24,7 @@ from harness.runs.read_back import FINAL_READS_FACTOR, ReadBack, successful_oper
 from harness.runs.run import Run
 from harness.runs.start_order import ServiceHost, StartOrder
 from harness.runs.supervisor import Supervisor
-from harness.system_kind import kind_declared_by
+from harness.system_kind import kind_declared_by, kind_for
 from harness.systems.launching.placement import service_of
 from harness.systems.launching.trusted import trusted_programs
 from harness.systems.loading import declared
@@ -42,15 +42,15 @@ from harness.systems.validation.sound_extras import with_extras
 from harness.workloads.catalogue import choose_workload, find_workload, with_options
 from harness.workloads.extras import has_watchers, lease_ms, side_loads_of
 from harness.workloads.specified.calls import recorded_name
-from harness.workloads.specified.scripted import mismatches
-from harness.workloads.specified.workload import SpecifiedWorkload
 from harness.workloads.workload import Workload as WorkloadClass
+from harness.workloads.workload import is_specified_class
 from nemesis.backend_interface import UNPLANNED, Evidence
 from nemesis.faults.clients import ClientHost
 from nemesis.plan import DEFAULT_MIX, MILLISECOND, SECOND, Plan, PlanError, Workload
 from nemesis.recovery.halted_nodes import NEEDS_RESTART
 from nemesis.scheduling.chained_scheduler import GRID_NS
-from nemesis.strategies.storm.scheduler import StormScheduler
+lazy from harness.workloads.specified.scripted import mismatches
+lazy from nemesis.strategies.storm.scheduler import StormScheduler
 
 LISTEN_NS = 10 * SECOND
 SILENCE_FACTOR = 2
@@ -204,7 +204,7 @@ class BlackBoxProcedure:
         if not plan.calls:
             return
         workload = find_workload(name)
-        if not issubclass(workload, SpecifiedWorkload):
+        if not is_specified_class(workload):
             raise UserError(f"calls: a script needs a specification, but the workload is {name}; remove the calls")
         problems = list(mismatches(workload.description, plan.calls))
         problems += [
@@ -222,12 +222,11 @@ class BlackBoxProcedure:
         check_workload_settings(system, workload, is_bundled=is_bundled(self._run.plan))
         self._has_finale = workload.has_finale
         self._extra_recovery_s = workload.extra_recovery_s()
-        if isinstance(scheduler := self._run.scheduler, StormScheduler):
+        if self._run.plan.storm and isinstance(scheduler := self._run.scheduler, StormScheduler):
             self._describe_clients(scheduler, workload)
         level = level_of(workload.model, workload.level, system.consistency)
         self._convergence_s = max(system.quiet_s, system.recovery_s if level in WEAK else 0)
-        # Maelstrom's workloads keep Maelstrom's rules.
-        may_lag = workload.reads_may_lag and self._run.plan.cluster.deployment != "maelstrom"
+        may_lag = kind_for(self._run.plan).reads_may_lag(workload)
         if may_lag and not self._convergence_s:
             self._convergence_s = system.recovery_s
         facts = {
@@ -242,7 +241,7 @@ class BlackBoxProcedure:
             "failover_s": self._system.failover_s,
             "start_date": getattr(self._backend, "start_date", ""),
         }
-        if issubclass(workload, SpecifiedWorkload):
+        if is_specified_class(workload):
             queries = workload.queries_with(self._run.plan.workload.examples)
             facts["queries"] = sorted(map(recorded_name, queries))
             facts["may_swallow_errors"] = may_swallow_errors(system, system_used(self._run.plan).text)
@@ -256,7 +255,7 @@ class BlackBoxProcedure:
 
     def _describe_clients(self, scheduler: StormScheduler, workload: type[WorkloadClass]) -> None:
         reads = READS
-        if issubclass(workload, SpecifiedWorkload):
+        if is_specified_class(workload):
             reads = workload.queries_with(self._run.plan.workload.examples)
         scheduler.describe_clients(
             has_watchers=has_watchers(workload),
@@ -369,7 +368,7 @@ class BlackBoxProcedure:
         """Wait until every consumer of a log or watch has reached the end, for as long as their backlog shrinks."""
         run, report = self._run, self._lifecycle.client_report
         healthy = not run.scheduler.active() and not run.scheduler.verification.failed
-        if not healthy or "backlog" not in report() or run.plan.cluster.deployment == "maelstrom":
+        if not healthy or "backlog" not in report() or not kind_for(run.plan).extends_workloads:
             return
         for _ in range(FINAL_READS_FACTOR):
             before = report()["backlog"]

@@ -34,7 +34,7 @@ from harness.errors import UserError
 from harness.files import cache_directory
 from harness.own_files import is_own_file
 from harness.redaction.masking import PLACEHOLDER, stand_in
-from harness.systems.containers.images.cache import obtain
+lazy from harness.systems.containers.images.cache import obtain
 
 SUFFIX = ".bundle.zip"
 MANIFEST = "bundle.json"

@@ -18,7 +18,7 @@ from harness.systems.system import System
 from harness.workloads.answers import comparable
 from nemesis.plan import SECOND
 from nemesis.recovery.deadline import Deadline
-from nemesis.strategies.storm.scheduler import StormScheduler
+lazy from nemesis.strategies.storm.scheduler import StormScheduler
 
 MAX_PERIODS = 5
 """While a backlog shrinks, the time for recovery is granted up to this often."""

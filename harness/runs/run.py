@@ -32,14 +32,13 @@ from harness.record.outage_causes import HOST_STALLS
 from harness.record.results import Results
 from harness.record.rows import FaultEvent, RowWriter
 from harness.record.store import environment, link_latest, new_run_directory, write_environment, write_plan
-from harness.record.unmasked_logs import keeping_unmasked_logs
 from harness.redaction.masking import Mask
 from harness.runs import early_end
 from harness.runs.disturbances import NO_SPACE, Disturbances, blames_full_disk
 from harness.runs.fault_phase import FaultPhase
 from harness.runs.opened_files import with_opened_files
 from harness.runs.progress import Progress, ServedDuringFaults, Status
-from harness.runs.run_secrets import scrub_keeping_verdict, scrub_opened_files, secrets_of_run
+from harness.runs.run_secrets import scrub_keeping_verdict, scrub_opened_files
 from harness.runs.scheduling import check_supported, scheduler_for
 from harness.runs.stall_detector import StallDetector, StarvationLog
 from harness.runs.stored_code import remember_code
@@ -192,7 +191,7 @@ def record_run(
     with writing_to(directory):
         faults = RowWriter(directory / "faults" / "nemesis.rows")
     is_complete = False
-    with keeping_unmasked_logs(directory) if kind_for(plan).has_system_file else nullcontext():
+    with kind_for(plan).keeping_unmasked_logs(directory):
         try:
             with _disks_directory(plan, directory) as data:
                 if prepare is not None:
@@ -214,8 +213,7 @@ def record_run(
 
 def scrub(plan: Plan, directory: Path, mask: Mask, *, may_check: bool = True) -> None:
     """Add the secrets that only the run has shown to the mask, and remove all of them from its record."""
-    if kind_for(plan).has_system_file:
-        mask.add(secrets_of_run(plan, directory))
+    mask.add(kind_for(plan).secrets_of_run(plan, directory))
     try:
         scrub_keeping_verdict(plan, directory, mask, may_check=may_check)
     finally:

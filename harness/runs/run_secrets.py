@@ -7,7 +7,7 @@ from harness.checkers.case import Case
 from harness.errors import UserError
 from harness.record.results import CheckResult
 from harness.record.rows import RecordedRun
-from harness.record.scrubbing import may_change_checks, scrub_run, secrets_in_record
+from harness.record.scrubbing import scrub_run, secrets_in_record
 from harness.record.store import read_environment, write_environment
 from harness.record.unmasked_checks import keep_differences, note_unchecked
 from harness.record.unmasked_logs import forget_unmasked_logs
@@ -33,7 +33,7 @@ def scrub_keeping_verdict(plan: Plan, directory: Path, mask: Mask, *, may_check:
     """Mask the record, and store the results that this changes. Without ``may_check``, such a run cannot pass."""
     unmasked = None
     try:
-        if kind_for(plan).has_system_file and may_change_checks(directory, mask):
+        if kind_for(plan).masking_may_change_checks(directory, mask):
             note_unchecked(directory)
             unmasked = _checks(directory) if may_check else None
     finally:

@@ -26,8 +26,6 @@ from harness.systems.settings import drawn_settings
 from harness.systems.system import System, offers, set_planned_load
 from harness.workloads.catalogue import WORKLOADS, find_workload, likely_workload, specified_workload, with_options
 from harness.workloads.extras import drawn_extras
-from harness.workloads.specified.examples import Examples, examples_for
-from harness.workloads.specified.keys import PROVABLE_UNANSWERED, keys_retire
 from nemesis.draws import choice, stream
 from nemesis.faults.clock_dates import fixed_date
 from nemesis.plan import SECOND, SHORT_BACKLOG, Cluster, Pace, Plan, Storm, SystemUsed, Virtual, Workload, validate
@@ -35,10 +33,12 @@ from nemesis.plan.validation import PROCESSOR_S_TEXT, SIZES_MB, SIZES_MB_TEXT, i
 from nemesis.strategies import generate
 from nemesis.strategies.explored import Progress
 from nemesis.strategies.frame import Frame
-from nemesis.strategies.storm import varied_load
+from nemesis.strategies.loads import varied_load
 from nemesis.strategies.torture import TIMING
 from nemesis.tolerance import storage_promises
 from nemesis.tolerance.excluded_faults import ruled_out
+lazy from harness.workloads.specified.examples import Examples, examples_for
+lazy from harness.workloads.specified.keys import PROVABLE_UNANSWERED, keys_retire
 
 DEFAULT_STRATEGY = "storm"
 RATE = 200.0

@@ -1,32 +1,42 @@
 """Any program that a ``System`` describes, as a kind of system."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager
 from types import ModuleType
+from typing import Any
 lazy from pathlib import Path
 
 from harness.system_kind import Options, SystemKind
 lazy from harness.api import planning
 lazy from harness.campaigns import advice
 lazy from harness.checkers import registry
+lazy from harness.checkers.blackbox import blind_clients
 lazy from harness.checkers.blackbox.demands import black_box_demands
+lazy from harness.checkers.blackbox.failovers import logged_leaders
 lazy from harness.checkers.case import Case
 lazy from harness.checkers.outages.attribution import Witness
 lazy from harness.checkers.outages.black_box import BlackBoxWitness
 lazy from harness.checkers.properties import Demands
+lazy from harness.checkers.recorded import evidence, missed_targets
 lazy from harness.failures.explaining import black_box
 lazy from harness.failures.explaining.explain import Progress
 lazy from harness.failures.reproducing.recorded_runner import RecordedRunner
 lazy from harness.failures.reproducing.runner import Runner
+lazy from harness.record import unmasked_logs
 lazy from harness.record.explanation import Explanation
-lazy from harness.record.results import CheckResult
+lazy from harness.record.results import CheckResult, FaultResult
+lazy from harness.record.scrubbing import may_change_checks
+lazy from harness.redaction.masking import Mask
 lazy from harness.regression.measure import Measured, measure_recorded
+lazy from harness.runs import run_secrets
 lazy from harness.runs.black_box import BlackBoxProcedure
 lazy from harness.runs.run import ProcedureClass
 lazy from harness.systems.launching import placement
 lazy from harness.systems.loading import from_plan
 lazy from harness.systems.system import Cluster, System
 lazy from harness.systems.validation import member_checks
-lazy from nemesis.plan import Plan, SystemUsed
+lazy from nemesis.faults import Fault
+lazy from nemesis.plan import Plan, SystemUsed, clock_range, episode_validation, validation
 lazy from nemesis.plan.reproducer import Symptom
 lazy from nemesis.strategies import catalogue
 lazy from nemesis.strategy import Strategy
@@ -39,8 +49,30 @@ class AnyProgram(SystemKind):
     deployments: tuple[str, ...] = ("system",)
     inapplicable_faults: tuple[str, ...] = ("members", "memory")
     chained_faults = True
-    has_system_file = True
     asks_one_node = True
+
+    def plan_problems(self, plan: Plan, members: validation.Members) -> Iterable[str]:
+        if plan.workload.malformed:
+            yield "workload.malformed: only clients of the built-in Paxos send such requests; leave it out"
+        if plan.mutant is not None:
+            yield "mutant: planted bugs belong to the built-in Paxos, and this plan names another system"
+        if plan.steps:
+            yield "steps: only the built-in Paxos can be run step by step; give this system faults instead"
+
+    def fault_problems(self, where: str, fault: Fault) -> Iterable[str]:
+        return episode_validation.without_printed_steps(where, fault)
+
+    def trigger_problems(self, where: str, trigger: str) -> Iterable[str]:
+        return validation.unobservable_in_program(where, trigger)
+
+    def clock_limits(self, plan: Plan) -> list[clock_range.Limit]:
+        return clock_range.limits_of_dates(plan)
+
+    def system_file(self, plan: Plan) -> SystemUsed | None:
+        return plan.system
+
+    def setting_names(self, plan: Plan) -> set[str]:
+        return set(from_plan.system_of(plan).settings)
 
     def tasks(
         self, named: str | SystemUsed, given: Options, backend: str | None, simulated: bool
@@ -68,6 +100,15 @@ class AnyProgram(SystemKind):
     def runner(self, backend: str) -> Runner:
         return RecordedRunner(backend)
 
+    def keeping_unmasked_logs(self, run: Path) -> AbstractContextManager[None]:
+        return unmasked_logs.keeping_unmasked_logs(run)
+
+    def secrets_of_run(self, plan: Plan, run: Path) -> dict[str, str]:
+        return run_secrets.secrets_of_run(plan, run)
+
+    def masking_may_change_checks(self, run: Path, mask: Mask) -> bool:
+        return may_change_checks(run, mask)
+
     def client_code(self) -> Sequence[ModuleType]:
         return (member_checks,)
 
@@ -79,6 +120,25 @@ class AnyProgram(SystemKind):
 
     def outage_witness(self, case: Case) -> Witness:
         return BlackBoxWitness(case)
+
+    def why_unmeasured(self, case: Case) -> str:
+        return blind_clients.why_blind(case)
+
+    def elections_ns(self, case: Case) -> list[int]:
+        """From the nodes' logs, or else from the polls of ``leader()``, which may miss some."""
+        return [row.time_ns for row in logged_leaders(case) or case.notes("leader") if row.targets]
+
+    def fault_stats(self, case: Case, faults: tuple[FaultResult, ...]) -> Mapping[str, Any]:
+        return {"by_role": evidence.by_role(case, faults)}
+
+    def leader_advice(self, seen: missed_targets.LeaderEvidence) -> str:
+        if seen.is_polled:
+            return missed_targets.WAIT_FOR_LEADER
+        if seen.is_logged:
+            return f"{missed_targets.WAIT_FOR_LEADER}; if the system has leader(), check it"
+        if seen.has_pattern:
+            return "no node logged an election, so check the pattern in log_events"
+        return 'the system file needs a leader() that names a node, or log_events = {"elected": PATTERN}'
 
     def may_add_fault(self, plan: Plan, fault_kind: str) -> bool:
         """A failure under a fault that the system does not claim to tolerate would prove nothing."""

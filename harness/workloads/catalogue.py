@@ -23,16 +23,16 @@ from harness.workloads.log import Logs
 from harness.workloads.queue import FirstInFirstOut, Queueing
 from harness.workloads.register import PlainRegisters, Registers
 from harness.workloads.sets import Broadcast, Sets
-from harness.workloads.specified.description import Description
 from harness.workloads.specified.loading import WORKLOAD_BASES, is_state_machine, load_workload
-from harness.workloads.specified.workload import SpecifiedWorkload
 from harness.workloads.transactions import Appends, RegisterTransactions
 from harness.workloads.unique_ids import UniqueIds
 from harness.workloads.versions import Revisions, Tags, Versions
 from harness.workloads.watch import CoalescedWatches, Watches
-from harness.workloads.workload import MODEL_ATTRIBUTE, Workload
+from harness.workloads.workload import MODEL_ATTRIBUTE, Workload, is_specified_class
 from harness.workloads.write_only import WriteOnly
 from nemesis.suggest import did_you_mean
+lazy from harness.workloads.specified.description import Description
+lazy from harness.workloads.specified.workload import SpecifiedWorkload
 
 WORKLOADS: dict[str, type[Workload]] = {
     workload.name: workload
@@ -130,7 +130,7 @@ def likely_workload(spec: str) -> type[Workload] | None:
 def specified_workload(spec: str) -> type[SpecifiedWorkload] | None:
     """The workload that ``spec`` names, if it is that of a specification. Raises UserError."""
     workload = likely_workload(spec)
-    return workload if workload is not None and issubclass(workload, SpecifiedWorkload) else None
+    return workload if workload is not None and is_specified_class(workload) else None
 
 
 def choose_workload(asked: str, offered: Collection[str], system: str, checks_itself: bool = False) -> str:
@@ -144,7 +144,7 @@ def choose_workload(asked: str, offered: Collection[str], system: str, checks_it
     if name:
         workload = find_workload(asked)
         missing = [method for method in workload.needs if method not in offered]
-        if missing and issubclass(workload, SpecifiedWorkload):
+        if missing and is_specified_class(workload):
             raise _missing_method(workload.description, missing[0], offered)
         if missing:
             raise UserError(

@@ -16,11 +16,12 @@ means that the operation definitely did not happen; after any other one it may h
 
 from collections.abc import Callable, Iterator
 from functools import cached_property
-from typing import Any, ClassVar
+from typing import Any, ClassVar, TypeIs
 
 import msgspec
 
 from nemesis.draws import weighted
+lazy from harness.workloads.specified.workload import SpecifiedWorkload
 
 MODEL_ATTRIBUTE = ".model"
 """A model that a workload holds as a class or an object is named ``FILE.py:Workload.model``."""
@@ -142,6 +143,7 @@ class Workload:
     The harness may then add extra clients (numbered from ``clients`` upwards) and replace a client that is still
     waiting for an answer.
     """
+    _is_specified: ClassVar[bool] = False
 
     def __init__(self, draw: Callable[[], float], writer: str = "", clients: int = 1) -> None:
         """``draw`` returns random floats in [0, 1).
@@ -308,3 +310,12 @@ def ask(client: object, request: Request) -> Any:
     if request.key is None:
         return method(*request.arguments)
     return method(request.key, *request.arguments)
+
+
+def is_specified(workload: Workload) -> TypeIs[SpecifiedWorkload]:
+    """Whether it is the workload of a specification. Unlike ``isinstance``, this does not import their code."""
+    return workload._is_specified
+
+
+def is_specified_class(workload: type[Workload]) -> TypeIs[type[SpecifiedWorkload]]:
+    return workload._is_specified

@@ -20,7 +20,7 @@ def clock_problems(plan: Plan) -> Iterator[str]:
     jumps = {index: fault for index, fault in enumerate(plan.faults) if fault.kind == "clock_jump"}
     if not jumps:
         return
-    for direction, room_ns, beyond in _limits(plan):
+    for direction, room_ns, beyond in kind_for(plan).clock_limits(plan):
         if _first_too_far(jumps, direction, room_ns) is None:
             continue  # not even a node that every jump hits
         for node, _ in members(plan.cluster):
@@ -31,12 +31,15 @@ def clock_problems(plan: Plan) -> Iterator[str]:
                 break
 
 
-def _limits(plan: Plan) -> list[tuple[int, int, str]]:
-    """Each direction, how far a clock can move in it, and the end of the error message."""
-    if kind_for(plan).traces_protocol:  # its nodes read a clock that has no date
-        return [
-            (direction, FARTHEST_NS, "wrong by over 200 years; use a smaller offset") for direction in (BACK, AHEAD)
-        ]
+type Limit = tuple[int, int, str]
+"""A direction, how far a clock can move in it, and the end of the error message."""
+
+
+def limits_without_date() -> list[Limit]:
+    return [(direction, FARTHEST_NS, "wrong by over 200 years; use a smaller offset") for direction in (BACK, AHEAD)]
+
+
+def limits_of_dates(plan: Plan) -> list[Limit]:
     start_ns = date_ns(plan.virtual.start_date)
     advice = f"use a smaller offset, or another virtual.start_date than {plan.virtual.start_date}"
     return [

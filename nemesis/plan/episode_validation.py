@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator
 
-from harness.system_kind import kind_for
 from nemesis.faults import Fault
 from nemesis.faults.partition import ARRIVE, IN_FLIGHT
 from nemesis.plan.data import Plan
@@ -18,14 +17,18 @@ def episode_problems(plan: Plan) -> Iterator[str]:
         if not fault.episode:
             yield from _outside_episode(where, fault)
             continue
-        if not kind_for(plan).checks_printed_lines:
-            yield f"{where}.episode: an episode follows printed steps, so the system file needs the pattern `learned`"
         yield from _in_episode(where, fault)
         first = first_in_stage.setdefault((fault.episode, fault.stage), index)
         if plan.faults[first].trigger != fault.trigger:
             yield f"{where}.trigger: differs from that of faults[{first}], in the same stage; give it a later `stage`"
         elif plan.faults[first].wait_ns != fault.wait_ns:
             yield f"{where}.wait_ns: differs from that of faults[{first}]; the faults of a stage are armed together"
+
+
+def without_printed_steps(where: str, fault: Fault) -> Iterator[str]:
+    """For a system that prints no steps."""
+    if fault.episode:
+        yield f"{where}.episode: an episode follows printed steps, so the system file needs the pattern `learned`"
 
 
 def _outside_episode(where: str, fault: Fault) -> Iterator[str]:

@@ -102,8 +102,6 @@ def problems(plan: Plan, members: Members, functions: Iterable[str]) -> Iterator
             "proposer has no state to read"
         )
     system_kind = kind_for(plan)
-    if plan.workload.malformed and not system_kind.sends_malformed_requests:
-        yield "workload.malformed: only clients of the built-in Paxos send such requests; leave it out"
     yield from _costs(plan)
     yield from _virtual(plan)
     yield from _mix(plan.workload.mix, list(functions))
@@ -111,12 +109,10 @@ def problems(plan: Plan, members: Members, functions: Iterable[str]) -> Iterator
         yield "mutant.id: must name a planted bug"
     if plan.cluster.deployment not in system_kind.deployments:
         yield 'system: needs cluster.deployment "system" or "maelstrom"; set both, or neither for the built-in Paxos'
-    elif plan.mutant is not None and not system_kind.has_planted_bugs:
-        yield "mutant: planted bugs belong to the built-in Paxos, and this plan names another system"
     yield from _names(plan)
     yield from _membership_changes(plan)
     yield from _storm(plan)
-    yield from _steps(plan, members)
+    yield from system_kind.plan_problems(plan, members)
     yield from _calls(plan, members)
     yield from episode_problems(plan)
     for index, fault in enumerate(plan.faults):
@@ -126,9 +122,10 @@ def problems(plan: Plan, members: Members, functions: Iterable[str]) -> Iterator
         yield from _damage(where, fault, plan)
         yield from _single_call(where, fault)
         yield from _while_forming(where, fault, plan)
+        yield from system_kind.fault_problems(where, fault)
         yield from _chained(where, fault, plan, members)
         yield from _fault(where, with_names, plan, members)
-        yield from _observable(f"{where}.trigger", fault.trigger, black_box=not system_kind.traces_protocol)
+        yield from _observable(f"{where}.trigger", fault.trigger, plan)
         if fault.params.get("peer") and fault.params.get("way") == WITHIN:
             yield f"{where}.params.peer: messages within a node have no peer; leave out peer or way"
         if fault.params.get("peer") == ALL_CLIENTS and not (plan.client_links_faulty or only_delays(fault.kind)):
@@ -203,11 +200,8 @@ def _storm(plan: Plan) -> Iterator[str]:
             yield f"storm.kinds: {unknown_name('fault', kind, KINDS)}"
 
 
-def _steps(plan: Plan, members: Members) -> Iterator[str]:
+def clockless_plan_problems(plan: Plan, members: Members) -> Iterator[str]:
     if not plan.steps:
-        return
-    if not kind_for(plan).has_simulator:
-        yield "steps: only the built-in Paxos can be run step by step; give this system faults instead"
         return
     if plan.faults:
         yield "steps: a plan has either steps or faults, because faults need a clock; remove one of them"
@@ -244,11 +238,6 @@ def _without_aliases(fault: Fault, members: Members) -> Fault:
 
 def _chained(where: str, fault: Fault, plan: Plan, members: Members) -> Iterator[str]:
     """Validate the fields that chain faults together (``scheduling/chained_scheduler.py``)."""
-    if (fault.until is not None or fault.from_ns is not None) and not kind_for(plan).chained_faults:
-        yield (
-            f"{where}: until and from_ns need a plan with a system; for the built-in Paxos, use a trigger on one of "
-            "its protocol steps"
-        )
     for name in ("from_ns", "within_ns", "linger_ns", "wait_ns", "least_ns"):
         if (getattr(fault, name) or 0) < 0:
             yield f"{where}.{name}: must not be negative: {getattr(fault, name)}"
@@ -290,7 +279,7 @@ def _until(where: str, fault: Fault, plan: Plan, members: Members) -> Iterator[s
     if not fault.duration_ns:
         yield f"{where}.duration_ns: a fault with until needs a limit, or -1 (until the final heal)"
     yield from _trigger(f"{where}.until", _without_aliases(fault, members).until or "", members)
-    yield from _observable(f"{where}.until", fault.until, black_box=not kind_for(plan).traces_protocol)
+    yield from _observable(f"{where}.until", fault.until, plan)
 
 
 def _names(plan: Plan) -> Iterator[str]:
@@ -496,22 +485,34 @@ def _trigger(where: str, text: str, members: Members) -> Iterator[str]:
         yield _unknown_node(where, trigger.agent, members)
 
 
-def _observable(where: str, text: str | None, black_box: bool) -> Iterator[str]:
-    """Check that the backend can observe the event. Only the built-in Paxos reports its internal protocol steps."""
+def _observable(where: str, text: str | None, plan: Plan) -> Iterator[str]:
+    if not text:
+        return
     try:
-        kind = parse_trigger(text).kind if text else ""
+        parse_trigger(text)
     except TriggerError:
         return  # ``_trigger`` reports that
-    if black_box and kind in WATCHABLE and kind not in BLACK_BOX_EVENTS:
+    yield from kind_for(plan).trigger_problems(where, text)
+
+
+def unobservable_in_program(where: str, text: str) -> Iterator[str]:
+    """Only the built-in Paxos reports its internal protocol steps."""
+    kind = parse_trigger(text).kind
+    if kind in WATCHABLE and kind not in BLACK_BOX_EVENTS:
         seen = _list([*sorted(BLACK_BOX_EVENTS), "said:NAME", "fault:NAME", *(f"{prefix}…" for prefix in PREFIXES)])
         yield f"{where}: {kind!r} cannot be observed in a --system; observable events are: {seen}"
-    elif not black_box and text and parse_trigger(text).system_role:
+
+
+def unobservable_in_paxos(where: str, text: str) -> Iterator[str]:
+    trigger = parse_trigger(text)
+    kind = trigger.kind
+    if trigger.system_role:
         yield f"{where}: 'role NAME' needs a plan with a system; for the built-in Paxos, leave out the word 'role'"
-    elif not black_box and kind == FAILOVER:
+    elif kind == FAILOVER:
         yield f"{where}: {kind!r} needs a plan with a system; for the built-in Paxos, use '2nd leader'"
-    elif not black_box and (kind in BLACK_BOX_ONLY or kind.startswith((FAULT, *PREFIXES))):
+    elif kind in BLACK_BOX_ONLY or kind.startswith((FAULT, *PREFIXES)):
         yield f"{where}: {kind!r} needs a plan with a system; the built-in Paxos names its steps, such as 'sent_accept'"
-    elif not black_box and kind.startswith(SAID):
+    elif kind.startswith(SAID):
         yield f"{where}: {kind!r} waits for a log line of a --system, but this plan runs the built-in Paxos"
 
 

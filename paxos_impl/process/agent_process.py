@@ -16,9 +16,8 @@ from paxos_impl.process.host import EventLoop
 from paxos_impl.process.mailbox import Mailbox
 from paxos_impl.process.monitor import Monitor
 from paxos_impl.process.network import Network, QueueNetwork
-from paxos_impl.process.safety.code import Program
-from paxos_impl.process.safety.watchdog import watching_commands
 from paxos_impl.runtime.config import Config
+lazy from paxos_impl.process.safety.watchdog import watching_commands
 
 _YOUNG_OBJECTS = 5000
 _NEVER = 2**31 - 1
@@ -34,8 +33,7 @@ def run_node(
     parts: Parts,
 ) -> int:
     """Run an agent in this process, with its log in ``directory``. Returns the exit code."""
-    store: object = parts.store
-    runs_users_code = isinstance(store, Program) and not store.code.is_built_in
+    runs_users_code = getattr(parts.store, "runs_users_code", False)  # only the library's `Program` says so
     watchdog = watching_commands(monitor.trace) if runs_users_code else nullcontext()
     with closing(DirectoryFiles(directory)) as files, watchdog:
         node = Node(config, incarnation, files, draw, monitor.trace, parts)

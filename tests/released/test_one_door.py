@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.harness.test_layers import sources, text_of
+from tests.harness.import_graph import sources, text_of
 
 EXEMPT = (
     "harness.stored",

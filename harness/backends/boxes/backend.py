@@ -194,7 +194,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             log_events=dict(self.system.log_events),
             log_files=log_files_of(self.system),
             line_patterns=patterns_of(self.system),
-            stamp_decimals=6 if kind_for(self.plan).checks_printed_lines else 3,
+            stamp_decimals=kind_for(self.plan).stamp_decimals,
             limits_output=not self.plan.virtual.processor_s,
             secrets=secrets_of(self.plan),
             started_ns=self.started_ns,

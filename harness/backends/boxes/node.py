@@ -31,7 +31,7 @@ from harness.backends.launcher_protocol import receive_request
 from harness.ipc import procfs
 from harness.ipc.children import Children
 from harness.record import assertions
-from harness.systems.containers.images.layers import resolve_in
+from harness.systems.containers.images.paths import resolve_in
 
 CANNOT_RUN = 127
 """The exit code of a program that could not be run, as in a shell."""

@@ -16,7 +16,7 @@ from harness.backends.isolation.namespaces import Space
 from harness.ipc.syscalls import pidfd_open
 from harness.record import assertions
 from harness.systems.containers.images.accounts import find_account
-from harness.systems.containers.images.layers import resolve_in
+from harness.systems.containers.images.paths import resolve_in
 from harness.systems.node_exec import Channels
 
 NODE_SPACES = Space.MOUNTS | Space.HOST_NAME | Space.IPC | Space.PROCESSES | Space.NETWORK

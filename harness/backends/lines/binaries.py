@@ -23,7 +23,7 @@ from harness.backends.lines.meetings import mark_meetings, synchronizing, synchr
 from harness.backends.lines.own_code import GENERIC_NAME, OwnCode
 from harness.backends.lines.symbols import Routine, function_symbols, routines
 from harness.backends.lines.table import EMPTY, LineTable
-from harness.systems.containers.images.layers import resolve_in
+from harness.systems.containers.images.paths import resolve_in
 
 DEBUG_FILES = "usr/lib/debug"
 _NOTE_HEADER_BYTES = 16

@@ -5,13 +5,7 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from harness.checkers.linearizability.specified.diagnosis.mistake import (
-    BREAKS_CONNECTIONS,
-    LEAVES_STATE_ALONE,
-    LOSES_DATA,
-    RESTARTS,
-    Kind,
-)
+from harness.checkers.anomalies.mistake_kinds import BREAKS_CONNECTIONS, LEAVES_STATE_ALONE, LOSES_DATA, RESTARTS, Kind
 from harness.checkers.recording import InjectedFault, Op, Recording
 from harness.record.results import Reruns
 from harness.record.rows import UNPLANNED

@@ -9,9 +9,11 @@ LEAST_WRITES = 3
 
 
 def why_unmeasured(case: Case) -> str:
+    return kind_for(case.plan).why_unmeasured(case)
+
+
+def why_blind(case: Case) -> str:
     """Empty unless every write succeeded in some period in which all nodes were dead."""
-    if kind_for(case.plan).traces_protocol:  # its answers are checked against the trace
-        return ""
     run = Recording(case)
     crashes = [fault for fault in run.faults if _is_planned_crash(fault)]
     for crash in crashes:

@@ -13,13 +13,13 @@ from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.history import NEVER, History
 from harness.checkers.linearizability.outcome import ABOUT, NAME
 from harness.checkers.linearizability.recorded import history_of
-from harness.checkers.linearizability.sequential import Model
-from harness.checkers.linearizability.specified.model import COMPARED, IDLE_INVARIANTS, SpecifiedModel
+from harness.checkers.linearizability.sequential import Model, is_specified_model
 from harness.checkers.recorded.linearizable import check_history
 from harness.consistency_levels import WEAK
 from harness.record.excuses import Excuse, in_one_run
 from harness.record.results import CheckResult, Verdict
 from harness.systems.loading.from_plan import located_name
+lazy from harness.checkers.linearizability.specified.model import COMPARED, IDLE_INVARIANTS
 
 
 def check(case: Case, *, explains: bool = True) -> CheckResult | None:
@@ -61,7 +61,7 @@ def model_of(case: Case, workload: dict[str, Any]) -> Model:
 
 def _check_workload(case: Case, workload: dict[str, Any], history: History, *, explains: bool) -> CheckResult:
     model = model_of(case, workload)
-    if isinstance(model, SpecifiedModel):
+    if is_specified_model(model):
         model.explains = explains
         model.may_swallow_errors = workload.get("may_swallow_errors", True)
     result = check_history(case, history, model)

@@ -26,13 +26,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from harness.checkers.anomalies.missed_writes import APPENDING_FUNCTIONS
-from harness.checkers.blackbox import (
-    lost_from_queues,
-    lost_transactions,
-    lost_transfers,
-    lost_versions,
-    specified_durability,
-)
+from harness.checkers.blackbox import lost_from_queues, lost_transactions, lost_transfers, lost_versions
 from harness.checkers.blackbox.facts import final_fault, final_reads_end_ns, final_rounds_ns, last_reads, note
 from harness.checkers.calls import Call
 from harness.checkers.case import Case, conclude
@@ -48,6 +42,7 @@ from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.systems.loading.from_plan import located_name
 from harness.text.times import span
 from harness.workloads.register import trial_key
+lazy from harness.checkers.blackbox import specified_durability
 
 NAME = "durability"
 ABOUT = "Every acknowledged write is still there when all nodes are read after the final power loss."

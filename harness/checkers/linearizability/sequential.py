@@ -1,12 +1,13 @@
 """The base class of sequential models: how an object behaves when operations run one at a time."""
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
-from typing import Any, ClassVar
+from typing import Any, ClassVar, TypeIs
 
 from harness.checkers.linearizability.history import History, Op, show_value
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.shapes import Shape
 from harness.consistency_levels import LINEARIZABLE
+lazy from harness.checkers.linearizability.specified.model import SpecifiedModel
 
 State = Hashable
 RECORDED = "recorded"
@@ -35,6 +36,7 @@ class Model:
     """Functions, such as a write, that are legal in every state and whose effect does not depend on it."""
     functions: ClassVar[frozenset[str]] = frozenset()
     """The supported functions; empty means any."""
+    _is_specified: ClassVar[bool] = False
     arguments: ClassVar[Mapping[str, Shape]] = {}
     """Function -> the type of its argument. A history file with another type is refused."""
     results: ClassVar[Mapping[str, Shape]] = {}
@@ -97,3 +99,8 @@ class Model:
     def hopeless(self, state: Any, op: Op) -> bool:
         """An optimization: whether no further operations can lead from ``state`` to one in which ``op`` is legal."""
         return False
+
+
+def is_specified_model(model: Model) -> TypeIs[SpecifiedModel]:
+    """Whether it is the model of a specification. Unlike ``isinstance``, this does not import their code."""
+    return model._is_specified

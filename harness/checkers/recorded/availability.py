@@ -45,7 +45,7 @@ MAX_ERROR_CHARACTERS = 80
 
 def service_level_of(case: Case) -> ServiceLevel:
     level = case.service_level
-    events = list(_node_events(case))
+    events = list(kind_for(case.plan).node_events(case))
     forced = without_majority(case.plan, case.faults, events, case.started_ns, case.ended_ns)
     return replace(level, without_majority=tuple(forced), causes=attribute(case, events, level.all_outages()))
 
@@ -54,10 +54,9 @@ def availability_of(case: Case) -> Availability:
     return case.service_level.overall
 
 
-def _node_events(case: Case) -> Iterator[NodeEvent]:
-    if kind_for(case.plan).traces_protocol:
-        for (node, _), rows in (*case.decided.items(), *case.trace.items()):
-            yield from (NodeEvent(node, row) for row in rows.of_kinds(*RELEVANT_EVENTS))
+def traced_events(case: Case) -> Iterator[NodeEvent]:
+    for (node, _), rows in (*case.decided.items(), *case.trace.items()):
+        yield from (NodeEvent(node, row) for row in rows.of_kinds(*RELEVANT_EVENTS))
 
 
 def check(case: Case) -> CheckResult:

@@ -14,7 +14,7 @@ for any system and any moment, so its misses are only counted.
 """
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from harness.checkers.blackbox import data_elsewhere, undeclared_removals
@@ -61,10 +61,8 @@ def _client_links_hint(case: Case, fault: FaultResult) -> str:
     return ""
 
 
-def _one_process_hint(case: Case, missing: list[FaultResult]) -> str:
+def one_process_hint(case: Case, missing: Sequence[FaultResult]) -> str:
     """Advice for a program whose agents are not processes."""
-    if not kind_for(case.plan).children_are_agents:
-        return ""
     for fault in missing:
         facts = facts_of(fault)
         is_within = case.plan.faults[fault.index].params.get("way") == WITHIN
@@ -88,7 +86,7 @@ def _may_have_no_effect(fault: Fault, result: FaultResult) -> bool:
     return bool(fault.scenario) and facts.unsupported is None and facts.error is None
 
 
-def _by_role(case: Case, results: tuple[FaultResult, ...]) -> dict[str, int]:
+def by_role(case: Case, results: tuple[FaultResult, ...]) -> dict[str, int]:
     """Number of effective faults, keyed by "<fault kind> <role of the target when the fault began>"."""
     run = Recording(case)
     counts: Counter[str] = Counter()
@@ -116,8 +114,7 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
         "landed": sum(fault.landed for fault in faults),
         "ok_inside": sum(fault.operations_ok_inside for fault in faults),
     }
-    if not kind_for(case.plan).traces_protocol:
-        stats["by_role"] = _by_role(case, faults)
+    stats |= kind_for(case.plan).fault_stats(case, faults)
     if why := _why_script_is_incomplete(case):
         return CheckResult(NAME, Verdict.INCONCLUSIVE, why, (), stats, ABOUT)
     never_triggered = [one for one in faults if one.begin_ns is None and _needs_a_bug(case.plan.faults[one.index])]
@@ -167,7 +164,7 @@ def _why_inconclusive(case: Case, faults: tuple[FaultResult, ...]) -> str:
         first = missing[0]
         total = f"{len(missing)} of {len(faults)} planned faults had no effect"
         total += kind_for(case.plan).why_faults_missed(case)
-        hint = _client_links_hint(case, first) or _one_process_hint(case, missing)
+        hint = _client_links_hint(case, first) or kind_for(case.plan).missed_fault_hint(case, missing)
         return f"{total}; fault {first.index} ({first.kind}): {_why_no_effect(first)}{hint}"
     for fault in faults:
         weakened = facts_of(fault).weakened

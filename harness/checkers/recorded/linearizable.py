@@ -31,8 +31,8 @@ from harness.checkers.linearizability.own.adapter import is_bundled, is_own
 from harness.checkers.linearizability.own.values import with_recorded_results
 from harness.checkers.linearizability.queue_models import FifoQueue, UnorderedQueue
 from harness.checkers.linearizability.recorded import history_of
+from harness.checkers.linearizability.sequential import is_specified_model
 from harness.checkers.linearizability.shrink import shrink_result
-from harness.checkers.linearizability.specified.model import SpecifiedModel
 from harness.checkers.model import KNOWN
 from harness.checkers.recorded.guarded import Guarded
 from harness.checkers.recording import Recording
@@ -115,7 +115,7 @@ def check_history(case: Case, history: History, model: Model) -> CheckResult:
         _expect_fitting_model(case, history, model)
     began_ns = case.started_ns
     _subtract_from_times(history, began_ns)
-    if isinstance(model, SpecifiedModel):  # its diagnosis weighs the faults between the calls
+    if is_specified_model(model):  # its diagnosis weighs the faults between the calls
         history.faults = [(fault.start_ns, fault.end_ns, fault.kind) for fault in Recording(case).faults]
     result = check_linearizable(history, model, steps=STEPS)
     if result.legal is not False:

@@ -18,6 +18,16 @@ from nemesis.triggers.election_events import winner_events
 
 NOTICED_NS = SECOND // 2
 """The time that polling may take to notice that a leader has lost its role."""
+WAIT_FOR_LEADER = 'start it later, or give it "trigger": "leader" and "target": "it"'
+
+
+class LeaderEvidence(NamedTuple):
+    """How a run could know its leader."""
+
+    is_polled: bool
+    is_logged: bool
+    has_pattern: bool
+    """Whether the system file says how a node logs its election."""
 
 
 class Election(NamedTuple):
@@ -83,14 +93,5 @@ class MissedTargets:
         plan = self._case.plan
         if ignores_target(fault):
             return "use the shape isolate or one_way, or leave out the target"
-        if plan.cluster.deployment == "maelstrom":
-            return "Maelstrom nodes do not report a leader, so use the target one or agent:NAME"
-        if kind_for(plan).traces_protocol or self._polled or (self._logged and kind_for(plan).checks_printed_lines):
-            return 'start it later, or give it "trigger": "leader" and "target": "it"'
-        if self._logged:
-            return 'start it later, or give it "trigger": "leader" and "target": "it"; if the system has leader(), check it'
-        if self._patterns:
-            return "no node logged an election, so check the pattern in log_events"
-        if kind_for(plan).checks_printed_lines:
-            return 'use the target step:proposer in an episode, or declare log_events = {"elected": PATTERN}'
-        return 'the system file needs a leader() that names a node, or log_events = {"elected": PATTERN}'
+        seen = LeaderEvidence(bool(self._polled), bool(self._logged), bool(self._patterns))
+        return kind_for(plan).leader_advice(seen)

@@ -69,7 +69,7 @@ def _run(request: Request, supplied: dict[str, bytes], scratch: Path) -> Outcome
     plan = read_plan(plan_file)
     for code in faults_and_checkers(plan):
         loaded(code)
-    if not kind_for(plan).has_system_file:  # its nodes need no file of the user
+    if not kind_for(plan).system_file(plan):  # its nodes need no file of the user
         return Outcome(has_served=True)
     plan = msgspec.structs.replace(plan, faults=(), calls=(), storm=None, duration_ns=LOAD_NS)
     directory = scratch / "run"

@@ -16,7 +16,6 @@ from harness.backends.virtual.fingerprint import file_hashes
 from harness.errors import UserError, writing_to
 from harness.failures.bundles.contents import HAS_SECRET, MAY_HOLD_SECRETS, Contents
 from harness.failures.bundles.description import describe, installed_version
-from harness.failures.bundles.image_archive import image_archive
 from harness.failures.bundles.references import (
     absolute,
     absolute_mounts,
@@ -47,6 +46,7 @@ from harness.systems.loading.plan_code import code_of, faults_and_checkers, fold
 from harness.systems.loading.secret_values import setting_secrets, variables_used
 from nemesis.plan import Plan, SystemUsed
 from nemesis.user_code import UserCode
+lazy from harness.failures.bundles.image_archive import image_archive
 
 
 class Bundle(msgspec.Struct, frozen=True):
@@ -96,8 +96,9 @@ class BundleWriter:
         files = {name: run / name for name in PLANS} | {SHRUNK_PLAN: shrunk or run / SHRUNK_PLAN}
         self._plans = {name: load_plan(file) for name, file in files.items() if file.is_file()}
         plan = next(iter(self._plans.values()))  # PLANS lists the shrunk plan first
-        self._has_system_file = kind_for(plan).has_system_file
-        system = named_system(plan) if self._has_system_file else SystemUsed("")
+        used = kind_for(plan).system_file(plan)
+        self._has_system_file = used is not None
+        system = used or SystemUsed("")
         self._smallest_plan = plan
         self._system = system
         whole = list(self._plans.values())[-1]  # shrinking may have removed a fault of the user, with its code

@@ -14,7 +14,6 @@ from msgspec.structs import replace
 from harness.backends.registry import recorded_backend
 from harness.checkers.anomalies.causes import without_faults
 from harness.checkers.anomalies.naming import MAY_BE_LOST
-from harness.checkers.linearizability.specified.diagnosis.swallowed import without_doubt_about_result
 from harness.checkers.recording import shortened
 from harness.errors import UserError
 from harness.failures.explaining.aimed_calls import describe_aimed_calls
@@ -68,6 +67,7 @@ from harness.text.lists import joined
 from nemesis.faults import Trait, has_trait
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import Symptom
+lazy from harness.checkers.linearizability.specified.diagnosis.swallowed import without_doubt_about_result
 
 USUAL_LINES = 20
 """An explanation is longer than usual only if the failure depends on each of its lines directly."""

@@ -16,7 +16,7 @@ whether it is shown.
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from harness.checkers.linearizability.specified.diagnosis.mistake import Kind
+from harness.checkers.anomalies.mistake_kinds import Kind
 from harness.checkers.recording import Op
 from harness.failures.explaining.clues import CERTAIN, DIRECT, POSSIBLE, STRONG, WEAK, Clue, Clues
 from harness.failures.explaining.evidence import CLIENTS

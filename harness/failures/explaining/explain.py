@@ -20,7 +20,7 @@ Progress = Callable[[str], None]
 def explain_run(plan: Plan, run: Path, symptom: Symptom | None, scratch: Path, progress: Progress) -> Explanation:
     """Explain a failed run as its kind of system does, and save the result there if that is possible."""
     explanation = kind_for(plan).explain(plan, run, symptom, scratch, progress)
-    if kind_for(plan).has_system_file:  # the record may be older than what is known about its secrets
+    if kind_for(plan).system_file(plan):  # the record may be older than what is known about its secrets
         mask = Mask(secrets_of_run(plan, run))
         explanation = msgspec.convert(mask.nested(msgspec.to_builtins(explanation)), Explanation)
     with suppress(OSError):

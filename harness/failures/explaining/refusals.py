@@ -1,6 +1,6 @@
 """The attempts and replies of a call that has taken effect, although its client has reported that it did not."""
 
-from harness.checkers.linearizability.specified.diagnosis.mistake import Kind
+from harness.checkers.anomalies.mistake_kinds import Kind
 from harness.failures.explaining.clues import CERTAIN, DIRECT, Clue, Clues, State
 from harness.failures.explaining.instances import Instances
 from harness.failures.explaining.placing import Placing

@@ -7,9 +7,9 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from harness.checkers.anomalies.mistake_kinds import Kind
 from harness.checkers.blackbox.facts import declared
 from harness.checkers.case import Case
-from harness.checkers.linearizability.specified.diagnosis.mistake import Kind
 from harness.checkers.recording import Op, Recording
 from harness.failures.explaining.differences import Difference, differences_in
 from harness.failures.explaining.digests import Digests, digests_until

@@ -4,7 +4,7 @@ That node either had not got so far, or it had, and its state was wrong all the 
 through its jumps, as long as it was wrong before them.
 """
 
-from harness.checkers.linearizability.specified.diagnosis.mistake import Kind
+from harness.checkers.anomalies.mistake_kinds import Kind
 from harness.checkers.recording import Op
 from harness.failures.explaining.clues import CERTAIN, DIRECT, WEAK, Clues, State
 from harness.failures.explaining.early_returns import find_early_return

@@ -188,7 +188,7 @@ def _code_changes(before: SystemUsed, now: SystemUsed) -> Iterator[str]:
 
 def _first_command(plan: Plan) -> list[str]:
     """The first node's command line with secrets masked; empty if it is not known."""
-    if kind_for(plan).has_simulator:
+    if kind_for(plan).system_file(plan) is None:
         return []
     with suppress(Exception):  # a hook may need what setup() stores, and the run reports any real mistake
         system = system_of(plan)

@@ -14,7 +14,6 @@ from harness.runs.opened_files import opened_in
 from harness.runs.plan_file import plan_path
 from harness.runs.variables import VARIABLES, variables_of_run
 from harness.system_kind import kind_for
-from harness.workers.transfer import code_hash
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import FailingBuild
 
@@ -33,8 +32,8 @@ class RecordedBuild(NamedTuple):
 
 def build_of(plan: Plan, files: Mapping[str, str]) -> FailingBuild:
     """The build that a run of the plan has just tested. ``files``: path -> hash of those that it opened."""
-    if kind_for(plan).has_simulator:
-        return FailingBuild(_shortened({BUILT_IN: code_hash()}))
+    if code := kind_for(plan).built_in_code():
+        return FailingBuild(_shortened({BUILT_IN: code}))
     return FailingBuild(_shortened(files), variables_of_run(plan, files), str(Path.cwd()))
 
 

@@ -31,7 +31,7 @@ from harness.runs.execute import execute
 from harness.runs.opened_files import opened_in
 from harness.stored.plans import load_plan
 from harness.temporary import TemporaryDirectory
-from harness.workloads.specified.workload import SPECIFICATION_ATTRIBUTE
+from harness.workloads.specified.calls import SPECIFICATION_ATTRIBUTE
 from nemesis.backend_interface import UNPLANNED
 from nemesis.faults.interleave import INTERLEAVE, places_held
 from nemesis.plan import Plan

@@ -10,8 +10,7 @@ from functools import cache
 from pathlib import Path, PurePosixPath
 
 from harness.systems.containers.images.accounts import find_account
-from harness.systems.containers.images.cache import Unpacked, cached, local_image, obtain
-from harness.systems.containers.images.layers import ImageError, resolve_in
+from harness.systems.containers.images.paths import resolve_in
 from harness.systems.containers.images.root import Root
 from harness.systems.containers.images.signals import signal_number
 from harness.systems.image import Image
@@ -22,6 +21,8 @@ from harness.systems.loading.hooks import images_of, roles_of, services_of
 from harness.systems.service import names_of, role_of
 from harness.systems.system import Cluster, Node, System
 from nemesis.plan import Plan, SystemUsed
+lazy from harness.systems.containers.images.cache import Unpacked, cached, local_image, obtain
+lazy from harness.systems.containers.images.layers import ImageError
 
 DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 SCRATCH_VOLUMES = ("/tmp", "/run", "/var/run", "/dev/shm")

@@ -70,7 +70,7 @@ def secrets_of(plan: Plan, files: Iterable[Path] = ()) -> dict[str, str]:
     used, code = named_system(plan), code_of(plan)
     usage = _variables_used(used, code)
     secrets = shell_secrets() | _code_secrets(used, code, usage)
-    if not kind_for(plan).has_system_file and not faults_and_checkers(plan):
+    if not kind_for(plan).system_file(plan) and not faults_and_checkers(plan):
         return secrets
     for value, name in [*_file_secrets(used, code, usage, files).items(), *(_GIVEN.get() or {}).items()]:
         secrets.setdefault(value, name)

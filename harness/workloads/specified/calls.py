@@ -10,6 +10,8 @@ from typing import Any
 from harness.workloads.specified.values import error_of
 
 BRACKETS = "()"
+SPECIFICATION_ATTRIBUTE = ".specification"
+"""The model of a specification is named ``FILE.py:Class.specification``."""
 MAX_CHARACTERS = 120
 
 

@@ -1,10 +1,11 @@
 """Finds a specification by its name, ``FILE.py[:Class]``. A state machine of the library counts as one."""
 
 from harness.own_files import file_of, load_class, named_class
+from harness.workloads.specified.calls import SPECIFICATION_ATTRIBUTE
 from harness.workloads.specified.declarations import Specification
-from harness.workloads.specified.description import Description, describe
-from harness.workloads.specified.workload import SPECIFICATION_ATTRIBUTE, workload_of
 from harness.workloads.workload import Workload
+lazy from harness.workloads.specified.description import Description, describe
+lazy from harness.workloads.specified.workload import workload_of
 
 WORKLOAD_BASES = (Workload, Specification)
 

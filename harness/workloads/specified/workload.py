@@ -7,7 +7,7 @@ from typing import Any, ClassVar
 
 from harness.introspection import signature
 from harness.workloads.answers import UnreadableAnswer
-from harness.workloads.specified.calls import operation_name, recorded_name
+from harness.workloads.specified.calls import SPECIFICATION_ATTRIBUTE, operation_name, recorded_name
 from harness.workloads.specified.decimals import number_types, recorded_decimal
 from harness.workloads.specified.description import Description, Operation
 from harness.workloads.specified.dry_run import find_queries
@@ -18,8 +18,6 @@ from harness.workloads.specified.values import decode, plain, raised
 from harness.workloads.workload import Request, ResumableWorkload
 from nemesis.draws import choice
 
-SPECIFICATION_ATTRIBUTE = ".specification"
-"""The model of a specification is named ``FILE.py:Class.specification``."""
 EMPHASES = (0.4, 1.0, 1.0, 2.5)
 """Each run multiplies each operation's weight by one of these, so that a queue fills in one run and drains in another."""
 DELEGATED_SHARE = 0.5
@@ -34,6 +32,7 @@ class SpecifiedWorkload(ResumableWorkload):
     """
 
     description: ClassVar[Description]
+    _is_specified = True
     stateless_clients = may_refuse_changes = True
     stored_examples: Examples | None = None
     """The plan's ``workload.examples``."""

@@ -25,32 +25,9 @@ is enough, and ``sizes`` and ``fitting`` find the system's limits.
 from msgspec.structs import replace
 
 from harness.system_kind import kind_for
-from nemesis.draws import choice, stream
-from nemesis.plan import Plan, Storm, Workload
+from nemesis.plan import Plan, Storm
 from nemesis.strategies import fixed_scenarios
 from nemesis.strategies.frame import Frame
-
-RATES = (60.0, 100.0, 200.0, 200.0, 400.0)
-VIRTUAL_RATES = (30.0, 50.0, 50.0, 80.0, 150.0)
-LIGHT_RATES = (4.0, 4.0, 6.0, 10.0, 16.0)
-"""Operations per second in virtual time, where operations dominate the cost.
-
-Light rates suit runs that add load surges.
-"""
-CLIENTS = (4, 8, 8, 16)
-FEW_CLIENTS = (2, 3, 4, 8)
-"""Client counts.
-
-More clients leave more requests in flight on a partitioned node, but also retry more during an outage.
-"""
-
-
-def varied_load(seed: int, virtual: bool, surges: bool = False) -> Workload:
-    draw = stream(f"{seed}/storm/load")
-    if virtual and surges:
-        return Workload(clients=choice(draw, FEW_CLIENTS), rate=choice(draw, LIGHT_RATES))
-    rates = VIRTUAL_RATES if virtual else RATES
-    return Workload(clients=choice(draw, CLIENTS), rate=choice(draw, rates))
 
 
 def generate(seed: int, frame: Frame) -> Plan:

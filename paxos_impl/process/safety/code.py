@@ -76,6 +76,7 @@ class Program:
         self.runs_everywhere = runs_everywhere
         first = make_store(make_machine)
         self.code = Code.of(first.machine)
+        self.runs_users_code = not self.code.is_built_in
         self.schema = "" if self.code.is_built_in else first.own_schema
         self.may_change_history = accept_replay == self.code.digest
 

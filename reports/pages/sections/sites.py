@@ -9,12 +9,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from harness.record.search_files import Step, read_search, read_sites
-from nemesis.strategies.storm.effects import never_seen, settings_found
 from nemesis.strategies.storm.memory import FRESH, STEADY, Memory
 from nemesis.strategies.storm.table.cells import REQUESTS, entries
 from nemesis.triggers.disk_risks import RISKS, risk_of
 from nemesis.triggers.sites import CODE, FILE
 from reports.wording import count
+lazy from nemesis.strategies.storm.effects import never_seen, settings_found
 
 MAX_COLUMNS = 9
 """Less frequent fault kinds share one column."""

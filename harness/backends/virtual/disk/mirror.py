@@ -15,7 +15,7 @@ from harness.backends.disk_model.ranges import copy_range, written_ranges
 from harness.backends.disk_model.volume import Volume
 from harness.backends.virtual.disk.mappings import Mappings
 from harness.backends.virtual.kernel.machine import Machine
-from harness.systems.containers.images.layers import resolve_in
+from harness.systems.containers.images.paths import resolve_in
 from harness.systems.containers.images.root import Root
 from nemesis.backend_interface import Evidence
 

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from harness.backends.virtual.questions import ThreadState
 from harness.backends.virtual.runtimes.record import executable
 from harness.ipc import procfs
-from harness.systems.containers.images.layers import resolve_in
+from harness.systems.containers.images.paths import resolve_in
 
 
 class Region(NamedTuple):

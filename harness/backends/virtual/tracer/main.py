@@ -45,9 +45,16 @@ from harness.system_kind import core_kinds
 PRELOADED = (
     "harness.backends.virtual.remote",
     "harness.clients.processes",
+    "copy",
     "http.client",
+    "tomllib",
     "json",
     "encodings.idna",
+    # The core imports these lazily, and works without them.
+    "harness.backends.virtual.requests.connections",
+    "harness.clients.script",
+    "harness.systems.containers.images.cache",
+    "harness.workloads.specified.workload",
 )
 MAX_SHARERS = 64
 STACK_BYTES = 8 << 20
@@ -77,7 +84,8 @@ def launch_tracers(requests: socket.socket, packages: list[str], began_s: float)
         with suppress(Exception):  # the client process will report the import error
             importlib.import_module(name)
     # Otherwise the clients would list that folder, which takes virtual time and so changes the digests of stored runs.
-    importlib.util.find_spec("harness.systems.bundled.tcp_client")
+    with suppress(ModuleNotFoundError):
+        importlib.util.find_spec("harness.systems.bundled.tcp_client")
     if _has_compiled_modules(since_s=began_s):
         os.execv(sys.executable, sys.orig_argv)  # compiling a module and loading its bytecode leave different heaps
     socket_module_patches()  # fills a cache that the clients inherit

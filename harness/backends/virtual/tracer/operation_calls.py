@@ -10,9 +10,9 @@ import msgspec
 from harness.backends.virtual.kernel.descriptors import UNLOGGED_SUCCESS, Result
 from harness.backends.virtual.kernel.tracee import Thread, signed
 from harness.backends.virtual.kernel.x86_64 import NUMBERS
-from harness.backends.virtual.requests.connections import Requests
-from harness.backends.virtual.requests.work import Operation, words_in
 from harness.clients.announcing import Announcement
+lazy from harness.backends.virtual.requests.connections import Requests
+lazy from harness.backends.virtual.requests.work import Operation, words_in
 
 OPERATION_CALL = NUMBERS["vserver"]
 _syscall = ctypes.PyDLL(None).syscall

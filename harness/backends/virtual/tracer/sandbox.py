@@ -21,7 +21,7 @@ from harness.backends.virtual.calls import host_facts
 from harness.backends.virtual.messages import CLOCK, FOLDERS, SCRATCH
 from harness.record import assertions
 from harness.record.unmasked_logs import private_directories
-from harness.systems.containers.images.layers import resolve_in
+from harness.systems.containers.images.paths import resolve_in
 from harness.systems.containers.images.root import Root
 
 ASSERTIONS = FOLDERS / assertions.FOLDER

@@ -44,6 +44,7 @@ STATES_CHECKED = 1000
 
 
 class SpecifiedModel(Model):
+    _is_specified = True
     keyed = True
     uses_process = False
     explains = True

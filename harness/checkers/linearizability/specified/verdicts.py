@@ -5,10 +5,11 @@ from collections.abc import Sequence
 from itertools import islice
 from typing import Any
 
+from harness.checkers.anomalies.mistake_kinds import Kind
 from harness.checkers.linearizability.explain import MAX_OPERATIONS
 from harness.checkers.linearizability.result import EXPECTED, SPECIFICATION, Result
 from harness.checkers.linearizability.specified.diagnosis.choosing import diagnose
-from harness.checkers.linearizability.specified.diagnosis.mistake import Kind, Mistake
+from harness.checkers.linearizability.specified.diagnosis.mistake import Mistake
 from harness.checkers.linearizability.specified.diagnosis.timeline import Violation
 from harness.checkers.linearizability.specified.discrepancy import discrepancy
 from harness.checkers.linearizability.specified.invariants import Broken

@@ -17,11 +17,11 @@ from harness.failures.reproducing.shrinking.goal import Goal, Target
 from harness.failures.reproducing.shrinking.kept_plan import KeptPlan
 from harness.failures.reproducing.shrinking.rate_comparison import LOOKS, Outcome
 from harness.failures.reproducing.shrinking.runs import ShrinkRuns, is_valid
-from harness.failures.reproducing.shrinking.scripting.reducer import NO_SCRIPT
 from harness.findings.symptoms import is_same
 from harness.record.results import Verdict
 from nemesis.faults.verify import count_faults
 from nemesis.plan import Plan, encode_plan
+lazy from harness.failures.reproducing.shrinking.scripting.reducer import NO_SCRIPT
 
 SEEDS_WITHOUT_UNUSED = 3
 """An unused fault can affect the timing, so a plan without it gets this many tries."""

@@ -21,7 +21,6 @@ from harness.failures.reproducing.shrinking.measurement import Measurement
 from harness.failures.reproducing.shrinking.moves import in_order
 from harness.failures.reproducing.shrinking.result import ShrinkResult
 from harness.failures.reproducing.shrinking.runs import ShrinkRuns
-from harness.failures.reproducing.shrinking.scripting.steps import Steps, steps_of
 from harness.record.results import Verdict
 from harness.systems.loading.from_plan import system_used
 from harness.workers.deadline import OutOfTime
@@ -30,6 +29,7 @@ from nemesis.plan import Plan
 from nemesis.wording.clockless_steps import describe_step
 from nemesis.wording.injected_faults import narrative
 from nemesis.wording.planned_faults import describe
+lazy from harness.failures.reproducing.shrinking.scripting.steps import steps_of
 
 BUDGET = 400
 SEEDS_TO_REPRODUCE = 8
@@ -161,7 +161,7 @@ class Shrinker:
         reproducer = self._measurement.result()
         if self._goal.measure and best.rule:
             reproducer = replace(reproducer, build=build_of(best.plan, best.last.programs))
-        steps = steps_of(best.plan, best.last) if best.plan.calls and best.last.directory else Steps((), 0)
+        steps, operations = steps_of(best.plan, best.last) if best.plan.calls and best.last.directory else ((), 0)
         return ShrinkResult(
             plan=replace(best.plan, reproducer=reproducer) if self._goal.measure and best.rule else best.plan,
             rule=best.last.rule or None,
@@ -178,9 +178,9 @@ class Shrinker:
             variations=reproducer.variations,
             variations_failed=reproducer.failed,
             evidence=(*best.kept.evidence, *self._remarks()) if best.rule else (),
-            steps=steps.lines,
-            operations_before=self._operations_before if steps.lines else 0,
-            operations_after=steps.operations,
+            steps=steps,
+            operations_before=self._operations_before if steps else 0,
+            operations_after=operations,
         )
 
     def _remarks(self) -> list[str]:

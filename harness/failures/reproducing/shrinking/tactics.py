@@ -32,12 +32,12 @@ from harness.failures.reproducing.shrinking.narrowing import narrow_interleaving
 from harness.failures.reproducing.shrinking.refiner import GOOD_RATE, WORKABLE_RATE, Refiner
 from harness.failures.reproducing.shrinking.remover import Remover
 from harness.failures.reproducing.shrinking.rewrites import FEW_FAULTS
-from harness.failures.reproducing.shrinking.scripting.reducer import CallReducer
 from harness.failures.reproducing.shrinking.state import ShrinkState
 from harness.system_kind import kind_for
 from nemesis.faults.verify import count_faults
 from nemesis.plan import Plan, Workload
 from nemesis.plan.variations import variation
+lazy from harness.failures.reproducing.shrinking.scripting.reducer import CallReducer
 
 TRIES = 5
 ROUNDS = 6

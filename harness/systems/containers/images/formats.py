@@ -26,8 +26,8 @@ from harness.systems.containers.images.layers import (
     Header,
     ImageError,
     apply_layer,
-    resolve_in,
 )
+from harness.systems.containers.images.paths import resolve_in
 
 ARCHITECTURE = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
 OCI_TAG = "org.opencontainers.image.ref.name"

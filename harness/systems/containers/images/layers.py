@@ -7,20 +7,19 @@ A layer is a tar file. It deletes files of earlier layers with *whiteouts*: an e
 *opaque* whiteout empties its directory.
 """
 
-import errno
 import gzip
 import hashlib
 import os
 import posixpath
 import re
 import shutil
-import stat
 import tarfile
 from compression import zstd
 from pathlib import Path
 from typing import IO, Any
 
 from harness.errors import UserError
+from harness.systems.containers.images.paths import resolve_in
 
 LIMIT_VARIABLE = "TORTURE_IMAGE_GB"
 LIMIT_GB = 8
@@ -31,7 +30,6 @@ EXPANSION_FREE_BYTES = 256 << 20
 """An archive may unpack to ``EXPANSION_MAX`` times its size or to ``EXPANSION_FREE_BYTES``, whichever is larger."""
 METADATA_BYTES_MAX = 4 << 20
 DEPTH_MAX = 200
-LINKS_MAX = 40
 WHITEOUT = ".wh."
 OPAQUE = ".wh..wh..opq"
 _METADATA_TYPES = b"xgXLK"
@@ -81,37 +79,6 @@ class Header(tarfile.TarInfo):
         if self.size < 0 or (self.type in _METADATA_TYPES and self.size > METADATA_BYTES_MAX):
             raise ImageError(f"it has a tar header that declares {self.size:,} bytes")
         return super()._proc_member(archive)  # type: ignore[misc]
-
-
-def resolve_in(root: Path, path: str) -> Path:
-    """Where ``path`` leads for a process whose root directory is ``root``. It need not exist. Raises OSError."""
-    waiting = path.split("/")[::-1]  # a stack, with the next component on top
-    here = root
-    links = 0
-    while waiting:
-        name = waiting.pop()
-        entry = here / name
-        if name == "..":
-            here = here if here == root else here.parent
-        elif name not in ("", ".") and entry.is_symlink():
-            links += 1
-            if links > LINKS_MAX:
-                raise OSError(errno.ELOOP, os.strerror(errno.ELOOP), path)
-            target = str(entry.readlink())
-            waiting += target.split("/")[::-1]
-            here = root if target.startswith("/") else here
-        else:
-            here = entry
-    return here
-
-
-def copy_entry(source: str | Path, target: str | Path) -> None:
-    """Copy a file, a link or a FIFO with its mode and times."""
-    if stat.S_ISFIFO(os.lstat(source).st_mode):
-        os.mkfifo(target)
-        shutil.copystat(source, target)
-    else:
-        shutil.copy2(source, target, follow_symlinks=False)
 
 
 def apply_layer(layer: IO[bytes], root: Path, budget: Budget, algorithm: str = "sha256") -> str:

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.checkers.linearizability.specified.diagnosis.mistake import Kind
+from harness.checkers.anomalies.mistake_kinds import Kind
 from harness.checkers.recording import Op
 from harness.consensus.explaining.dispute import Dispute, Print
 from harness.consensus.explaining.setbacks import Setbacks

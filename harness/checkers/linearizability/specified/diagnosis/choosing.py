@@ -5,17 +5,11 @@ from dataclasses import replace
 from itertools import islice
 from typing import NamedTuple
 
+from harness.checkers.anomalies.mistake_kinds import BREAKS_CONNECTIONS, LEAVES_STATE_ALONE, LOSES_DATA, RESTARTS, Kind
 from harness.checkers.linearizability.history import NEVER
 from harness.checkers.linearizability.specified.diagnosis import traces
 from harness.checkers.linearizability.specified.diagnosis.hypotheses import Hypothesis, hypotheses
-from harness.checkers.linearizability.specified.diagnosis.mistake import (
-    BREAKS_CONNECTIONS,
-    LEAVES_STATE_ALONE,
-    LOSES_DATA,
-    RESTARTS,
-    Kind,
-    Mistake,
-)
+from harness.checkers.linearizability.specified.diagnosis.mistake import Mistake
 from harness.checkers.linearizability.specified.diagnosis.shared_ids import shared_id
 from harness.checkers.linearizability.specified.diagnosis.swallowed import doubt_about, swallowed_error
 from harness.checkers.linearizability.specified.diagnosis.timeline import Fault, Timeline, Violation, unanswered_copy

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from harness.checkers.linearizability.specified.diagnosis.mistake import RESTARTS, Kind
+from harness.checkers.anomalies.mistake_kinds import RESTARTS, Kind
 from harness.checkers.linearizability.specified.diagnosis.timeline import Change, Timeline, twin_of, unanswered_copy
 from harness.checkers.linearizability.specified.invocations import Invocation
 from harness.checkers.linearizability.specified.repairs import Step

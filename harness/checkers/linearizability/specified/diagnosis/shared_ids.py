@@ -6,7 +6,8 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Any, NamedTuple
 
-from harness.checkers.linearizability.specified.diagnosis.mistake import RESTARTS, Kind, Mistake
+from harness.checkers.anomalies.mistake_kinds import RESTARTS, Kind
+from harness.checkers.linearizability.specified.diagnosis.mistake import Mistake
 from harness.checkers.linearizability.specified.diagnosis.timeline import Timeline, Violation
 from harness.checkers.linearizability.specified.invocations import Invocation
 from harness.checkers.linearizability.specified.runner import ISSUED

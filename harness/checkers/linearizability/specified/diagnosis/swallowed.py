@@ -2,7 +2,8 @@
 
 from collections.abc import Iterator
 
-from harness.checkers.linearizability.specified.diagnosis.mistake import LEAVES_STATE_ALONE, Kind, Mistake
+from harness.checkers.anomalies.mistake_kinds import LEAVES_STATE_ALONE, Kind
+from harness.checkers.linearizability.specified.diagnosis.mistake import Mistake
 from harness.checkers.linearizability.specified.diagnosis.timeline import Timeline, unanswered_copy
 from harness.checkers.linearizability.specified.invocations import Invocation
 from harness.workloads.specified.values import error_of

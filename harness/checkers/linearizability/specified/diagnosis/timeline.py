@@ -6,8 +6,8 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, NamedTuple
 
+from harness.checkers.anomalies.mistake_kinds import BREAKS_CONNECTIONS
 from harness.checkers.linearizability.history import NEVER, UNKNOWN
-from harness.checkers.linearizability.specified.diagnosis.mistake import BREAKS_CONNECTIONS
 from harness.checkers.linearizability.specified.invocations import Invocation
 from harness.checkers.linearizability.specified.listings import unique_arguments
 from harness.checkers.linearizability.specified.repairs import DeadEnd, Step

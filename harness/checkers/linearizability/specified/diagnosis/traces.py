@@ -4,7 +4,8 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
-from harness.checkers.linearizability.specified.diagnosis.mistake import Kind, Mistake
+from harness.checkers.anomalies.mistake_kinds import Kind
+from harness.checkers.linearizability.specified.diagnosis.mistake import Mistake
 from harness.checkers.linearizability.specified.diagnosis.timeline import Timeline, unique_values
 from harness.checkers.linearizability.specified.invocations import Invocation
 from harness.checkers.linearizability.specified.repairs import Step
