@@ -23,7 +23,7 @@ EXIT_CODES = """\
 | 2 | The test could not be done as you asked. The message names the cause, such as a mistake in a file. |
 | 3 | INCONCLUSIVE. `replay`: not reproduced. `shrink`: the plan does not fail. `retest`: the fix is not confirmed. |
 | 4 | `gate`, `compare`: a metric is worse than the baseline. |
-| 70 | ERROR: the harness failed, or two simulated runs of one plan differed. |
+| 70 | ERROR: the harness or a checker failed, or two simulated runs of one plan differed. |
 | 130 | Interrupted by Ctrl-C, SIGTERM or a closed terminal. |
 | 141 | The output pipe was closed early, as by `head`. |
 """
