@@ -21,7 +21,7 @@ from harness.consensus.fault_model import planned_fault_model
 from harness.consensus.planning import with_patience
 from harness.consensus.searches import STRATEGY
 from harness.consensus.system import load_hook
-from harness.consensus.trial.pace import SCRIPT_INSTANCES, Observed, measure_pace
+from harness.consensus.trial.pace import LATENCIES_PER_GAP, SCRIPT_INSTANCES, Observed, measure_pace
 from harness.consensus.trial.unreached_addresses import failed_calls_hint
 from harness.errors import UserError
 from harness.record.log_lines import last_lines, reading_logs_once
@@ -36,7 +36,7 @@ from harness.runs.trial_result import Trial
 from harness.systems.loading.from_plan import named_system, system_of
 from harness.text.times import instant
 from nemesis.faults import Fault
-from nemesis.plan import SECOND, Plan
+from nemesis.plan import SECOND, Pace, Plan
 from nemesis.strategies.consensus.time_scale import TimeScale
 
 DURATION_NS = SECOND
@@ -49,8 +49,6 @@ RATE = 2.0
 GROWTH = 6
 """A run that was too short is followed by one that is this much longer."""
 OVERLOAD_VALUES = 4
-VALUES_PER_UNIT = 0.5
-"""A stall counts only under so light a load, measured in the time that the program needs to react."""
 FIRST_VALUE_BUDGETS = 3
 """The wait for the first value may cost as much as this many measurements, because there is no search without it."""
 CLIENT_LOG = "clients-0.log"
@@ -112,15 +110,16 @@ class _Trial:
             return Trial()
         calm = self._wait_for_script(calm) if makes_values else self._without_overload(calm)
         pace = measure_pace(calm, planned_fault_model(self._plan), self._system.max_rate, self._measure)
-        self._confirm_stalls(TimeScale(pace))
+        self._confirm_stalls(pace)
         return Trial(options={"pace": pace})
 
-    def _confirm_stalls(self, scale: TimeScale) -> None:
+    def _confirm_stalls(self, pace: Pace) -> None:
+        """Repeat each stalled run if it has had less time than the search gives, or more load than the program takes."""
+        highest_rate = SECOND / max(1, LATENCIES_PER_GAP * pace.latency_ns)
         for stalled in list(self._stalled):
             plan = stalled.case.plan
-            patient = with_patience(plan, scale)
-            rate = min(plan.workload.rate, scale.rate(VALUES_PER_UNIT))
-            patient = replace(patient, workload=replace(plan.workload, rate=rate))
+            load = replace(plan.workload, rate=min(plan.workload.rate, highest_rate))
+            patient = replace(with_patience(plan, TimeScale(pace)), workload=load)
             self._deliver(stalled if patient == plan else self._run(patient))
 
     def _deliver_unless_stalled(self, observed: Observed) -> None:

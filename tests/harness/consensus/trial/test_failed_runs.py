@@ -8,6 +8,7 @@ import pytest
 import harness
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.errors import UserError
+from harness.workers.deadline import OutOfTime
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(why_no_virtual_time()), reason="virtual time")]
 
@@ -83,7 +84,7 @@ def harmed_in_the_trial(folder, monkeypatch, harm, learned=r"learned (?P<instanc
 
 @pytest.fixture(autouse=True)
 def _running_is_imported():
-    assert harness.run
+    assert harness.run and harness.retest
 
 
 def run_once(system, store):
@@ -117,6 +118,44 @@ def test_loop_that_only_the_trial_may_have_seen_keeps_the_search_from_a_pass(tmp
     result = harness.simulate(system, runs=3, jobs=1, duration="1s", store=tmp_path / "store")
     assert result.verdict == "INCONCLUSIVE"
     assert "crash/endless-loop" in result.sentence
+
+
+@pytest.mark.sampled
+def test_stall_in_the_trial_of_a_search_is_a_finding(tmp_path, monkeypatch):
+    system = harmed_in_the_trial(tmp_path, monkeypatch, "stall")
+    result = harness.simulate(system, runs=1, jobs=1, fail_fast=True, explain=False, store=tmp_path / "store")
+    assert [finding.rule.partition("/")[0] for finding in result.findings] == ["progress"]
+    assert not harness.load(result.findings[0].directory).plan.faults
+
+
+@pytest.mark.sampled
+def test_failure_is_kept_if_the_time_limit_ends_the_trial(tmp_path, monkeypatch):
+    monkeypatch.setattr("harness.consensus.trial.trial_runs.measure_pace", use_up_the_time)
+    system = harmed_in_the_trial(tmp_path, monkeypatch, "panic")
+    result = harness.simulate(system, runs=1, jobs=1, fail_fast=True, explain=False, store=tmp_path / "store")
+    assert (result.verdict, result.findings[0].rule.partition("/")[0]) == ("FAIL", "crash")
+
+
+def use_up_the_time(*_):
+    raise OutOfTime
+
+
+@pytest.mark.sampled
+def test_retest_does_not_pass_after_a_failure_in_its_trial(tmp_path, monkeypatch):
+    _, directory = run_campaign(harmed_in_the_trial(tmp_path, monkeypatch, "disagree"), tmp_path / "store")
+    prepare = harness.api.retesting.prepare_to_retest
+
+    def prepare_with_a_panic(*arguments):
+        (tmp_path / "harm").write_text("panic")
+        pace = prepare(*arguments)
+        (tmp_path / "harm").write_text("none")
+        return pace
+
+    monkeypatch.setattr("harness.api.retesting.prepare_to_retest", prepare_with_a_panic)
+    result = harness.retest(directory, runs=1, jobs=1, changed="the disagreement", store=tmp_path / "store")
+    assert result.verdict == "INCONCLUSIVE"
+    assert "in the trial, another run broke crash/" in result.sentence
+    assert harness.load(result.plans[0].run).verdict == "FAIL"
 
 
 def test_unharmed_trial_leaves_no_run_behind(tmp_path, monkeypatch):
