@@ -607,7 +607,7 @@ def test_client_count_is_reduced_so_that_requests_finish_before_their_timeout() 
         disk=Disk(sync_ns=5 * MILLISECOND, jitter_ns=5 * MILLISECOND),
         workload=Workload(clients=8, rate=200.0, settle_rate=0.25, keys=1),
     )
-    assert "liveness/no-progress" in {one.rule for one in simulate(eight).violations}
+    assert "lower the load" in simulate(eight).doubt
     fewer = msgspec.structs.replace(eight, workload=servable_load(eight))
     assert fewer.workload.clients == 4
     assert simulate(fewer).violations == []
