@@ -87,7 +87,7 @@ RULES = {
         "an exit or a panic",
         "`exit/io-error`, `exit/damaged-disk`, `exit/dependency` or `exit/failed-start` may apply, but neither the record "
         "nor the process's last lines show the cause. Or a forked process has ended that may be an agent, but has "
-        "printed no step. The whole campaign is then inconclusive",
+        "printed no step, or the thread that printed an acceptor's last votes. The whole campaign is then inconclusive",
         is_inconclusive=True,
         is_warning=True,
         is_suspicious=True,

@@ -178,6 +178,16 @@ class ChildEnded(NamedTuple):
     has_received: bool
 
 
+class ThreadEnded(NamedTuple):
+    """A thread of a node that may be an agent has ended, and its process lives on."""
+
+    node: int
+    program: str
+    ended_ns: int
+    printed_ns: tuple[int, ...]
+    """When it last printed something, the latest last."""
+
+
 class Reply(NamedTuple):
     """The answer to a ``Request``, with all that happened while the tracer carried it out."""
 
@@ -190,7 +200,7 @@ class Reply(NamedTuple):
     """The node and name of each of the system's ``log_events``, even if no trigger waits for it."""
     accidents: tuple[Accident, ...] = ()
     steps: tuple[PrintedStep, ...] = ()
-    ended_children: tuple[ChildEnded, ...] = ()
+    ended_children: tuple[ChildEnded | ThreadEnded, ...] = ()
 
 
 # -- errors with which the tracer ends a run

@@ -17,11 +17,11 @@ from harness.backends.exits import BUG_LINES, EXIT_OUTPUT_LINES, exit_evidence
 from harness.backends.restored_files import which
 from harness.backends.virtual.kernel import x86_64
 from harness.backends.virtual.kernel.limits import limit_message
-from harness.backends.virtual.messages import FOLDERS, Accident, ChildEnded, DiskSetting, Ended, Program
+from harness.backends.virtual.messages import FOLDERS, Accident, ChildEnded, DiskSetting, Ended, Program, ThreadEnded
 from harness.backends.virtual.prepared.contents import Entry
 from harness.backends.virtual.preparer import Preparer
 from harness.backends.virtual.tracer_handle import USE_BOXES
-from harness.checkers.blackbox.facts import CHILD_EXIT_NOTE, SIGNAL_NOTE
+from harness.checkers.blackbox.facts import CHILD_EXIT_NOTE, SIGNAL_NOTE, THREAD_EXIT_NOTE
 from harness.checkers.blackbox.runtime_errors import reason
 from harness.record import assertions
 from harness.record.contacts import CONTACTS
@@ -286,12 +286,17 @@ class MachineControl:
         said = "\n".join(self._last_lines(accident.program, EXIT_OUTPUT_LINES))
         note(SIGNAL_NOTE, (source_name(self.name, accident.program),), {"signal": accident.signal, "said": said})
 
-    def on_child_end(self, child: ChildEnded, now_ns: int, note: Note) -> None:
+    def on_child_end(self, child: ChildEnded | ThreadEnded, now_ns: int, note: Note) -> None:
         if self.is_job or self.programs[child.program].expected_to_die:
             return
-        evidence: Evidence = {"pid": child.pid, "code": child.code, "has_received": child.has_received}
-        times = {"ago_ns": now_ns - child.ended_ns, "lived_ns": child.ended_ns - child.began_ns}
-        note(CHILD_EXIT_NOTE, (source_name(self.name, child.program),), evidence | times)
+        source = source_name(self.name, child.program)
+        evidence: Evidence = {"ago_ns": now_ns - child.ended_ns}
+        if isinstance(child, ThreadEnded):
+            evidence["printed_ago_ns"] = [now_ns - printed_ns for printed_ns in child.printed_ns]
+            note(THREAD_EXIT_NOTE, (source,), evidence)
+        else:
+            evidence |= {"pid": child.pid, "code": child.code, "has_received": child.has_received}
+            note(CHILD_EXIT_NOTE, (source,), evidence | {"lived_ns": child.ended_ns - child.began_ns})
 
     def _last_lines(self, program: str, count: int) -> list[str]:
         log = f"{source_name(self.name, program)}.{self.programs[program].starts}.log"

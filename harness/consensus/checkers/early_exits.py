@@ -1,18 +1,20 @@
 """The check ``crashes`` of a system that prints its log: no agent quits while it is needed, even with exit code 0.
 
-An agent is a node's program, or a process that the program has forked. Only virtual time sees the exit of the latter.
+An agent is a node's program, or one of its forked processes or threads. Only virtual time sees the exits of those two.
 While the harness has values to submit, every agent is needed. A program with a fixed amount of work may end, but an
 acceptor may not leave the others to go on without it. Times count from the start of the load.
 """
 
+from collections import defaultdict
 from collections.abc import Iterator
+from operator import attrgetter
 from typing import NamedTuple
 
 from harness.checkers.blackbox import crashes
 from harness.checkers.blackbox.child_exits import ChildExit, child_exits, fatal_error
 from harness.checkers.blackbox.excused_exits import Stop, rule_for_stop, was_told_to_leave
 from harness.checkers.blackbox.exposure import SHUTDOWN_NS
-from harness.checkers.blackbox.facts import FINISHED_NOTE, node_of, restarts, trusted
+from harness.checkers.blackbox.facts import FINISHED_NOTE, THREAD_EXIT_NOTE, node_of, restarts, trusted
 from harness.checkers.case import Case
 from harness.checkers.recording import Exit, Recording
 from harness.consensus.checkers.printed_record import Step, record_of
@@ -21,6 +23,9 @@ from harness.record.results import CheckResult, Verdict, Violation
 from harness.text.times import instant
 
 _VOTES = ("promised", "accepted")
+_STAMP_NS = 1_000
+"""The precision of a line's time in virtual time."""
+_MISSED_STEPS = 3
 
 
 class _AgentExit(NamedTuple):
@@ -38,13 +43,15 @@ def check(case: Case) -> CheckResult:
 def added_to(case: Case, result: CheckResult) -> CheckResult:
     """Complete a result of the black-box checks, which do not know that a forked process is an agent."""
     is_open = result.name == crashes.NAME and result.verdict is Verdict.PASS
-    return check(case) if is_open and child_exits(case) else result
+    has_exits = case.notes(THREAD_EXIT_NOTE) or child_exits(case)
+    return check(case) if is_open and has_exits else result
 
 
 def _findings(case: Case) -> Iterator[Violation | Excuse]:
     for ended in (*_of_programs(case), *_of_children(case)):
         if ended.exit.node not in trusted(case):
             yield _finding(case, ended)
+    yield from _of_threads(case)
 
 
 def _finding(case: Case, ended: _AgentExit) -> Violation | Excuse:
@@ -103,6 +110,40 @@ def _of_children(case: Case) -> Iterator[_AgentExit]:
             yield _AgentExit(child.exit(case), min(agents), _only_votes(own), is_lasting)
         elif is_lasting and child.has_received and not is_replaced:
             yield _AgentExit(child.exit(case), f"a process of {child.source}", only_votes=False, is_certain=False)
+
+
+def _of_threads(case: Case) -> Iterator[Excuse]:
+    """A thread may also end because it has served one request or connection, so its end is only a doubt."""
+    rows = case.notes(THREAD_EXIT_NOTE)
+    if not rows:
+        return
+    for agent, own in _silenced_agents(case):
+        for row in rows:
+            noted_ns = row.time_ns - case.started_ns
+            printed_ns = [noted_ns - ago_ns for ago_ns in row.evidence["printed_ago_ns"]]
+            is_its_thread = all(
+                any(abs(step.time_ns - at_ns) <= _STAMP_NS for at_ns in printed_ns) for step in own[-2:]
+            )
+            ended = Exit(noted_ns - row.evidence["ago_ns"], row.targets[0], 0, "")
+            if is_its_thread and ended.node == own[-1].line.source and _need_for(case, _AgentExit(ended, agent, True)):
+                text = f"the thread of {agent} ended at {instant(ended.time_ns)}, and only the others went on voting"
+                yield notable(UNCONFIRMED_EXIT, text, "a thread ended")
+                break
+
+
+def _silenced_agents(case: Case) -> Iterator[tuple[str, list[Step]]]:
+    """Each voter whose process has printed the votes of others for further instances, with its own steps."""
+    steps = _steps(case)
+    by_agent: dict[tuple[str, int], list[Step]] = defaultdict(list)
+    for step in sorted((step for name in ("learned", *_VOTES) for step in steps[name]), key=attrgetter("time_ns")):
+        by_agent[step.agent, step.line.incarnation].append(step)
+    for (agent, incarnation), own in by_agent.items():
+        last = own[-1]
+        beside = (step for step in steps["accepted"] if step.line.source == last.line.source)
+        later = (step for step in beside if step.line.incarnation == incarnation and step.time_ns > last.time_ns)
+        missed = {step.instance for step in later} - {step.instance for step in own}
+        if len(missed) >= _MISSED_STEPS and any(step in steps["accepted"] for step in own[-2:]):
+            yield agent, own
 
 
 def _steps(case: Case) -> dict[str, list[Step]]:

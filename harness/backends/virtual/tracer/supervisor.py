@@ -113,6 +113,7 @@ class Supervisor:
         self.owners: dict[int, Machine] = {}
         """The machine of every process id that has been used."""
         self.on_end: Callable[[Process, int], None] = lambda process, code: None
+        self.on_thread_end: Callable[[Thread], None] = lambda thread: None
         self.compile_python: Callable[[PythonModule], bytes] = lambda module: b""
         self.print_call: CallPrinter | None = None
         self.runner: ThreadRunner = ThreadRunner(scheduler, log, pages, self.watchdog, self.breakpoints, self._on_stop)
@@ -212,6 +213,7 @@ class Supervisor:
             os.waitpid(thread.tid, ALL_CHILDREN)
         process.threads.remove(thread)
         thread.alive = False
+        self.on_thread_end(thread)
         if process.threads[0].tid != process.pid:  # ``borrow`` needs the pidfd of a live thread
             os.close(process.handle)
             try:

@@ -12,7 +12,7 @@ from tests.guilty_twins import guilty_twin
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(why_no_virtual_time()), reason="virtual time")]
 PROGRAM = """
-import os, socket, sys, time
+import _thread, os, socket, sys, time
 ROLES = {{"a1": 7001, "a2": 7002, "a3": 7003, "l1": 7004, "l2": 7005, "p1": 7006}}
 def send(kind, text):
     for name, port in ROLES.items():
@@ -38,7 +38,9 @@ def run(me):
 if sys.argv[1] != "main":
     run(sys.argv[1])
 for name in ROLES:
-    if not os.fork():
+    if {has_threads}:
+        _thread.start_new_thread(run, (name,))
+    elif not os.fork():
         run(name)
         os._exit(0)
 time.sleep(0.1)
@@ -75,10 +77,10 @@ FORKED = "    nodes = 1" + SUBMIT
 OWN_VALUES = '    nodes = 1\n    submitted = r"submitting (?P<value>.*)"' + VOTES
 
 
-def crashes(tmp_path, system, victim="", harm="pass"):
+def crashes(tmp_path, system, victim="", harm="pass", has_threads=False):
     own_values = 12 if system == OWN_VALUES else 0
     program = tmp_path / "agents.py"
-    program.write_text(PROGRAM.format(victim=victim, harm=harm, own_values=own_values))
+    program.write_text(PROGRAM.format(victim=victim, harm=harm, own_values=own_values, has_threads=has_threads))
     (tmp_path / "system.py").write_text(SYSTEM.format(python=sys.executable, program=str(program)) + system)
     duration_ns = (8 if own_values else 1) * SECOND
     plan = plan_for(PlanOptions(str(tmp_path / "system.py"), seed=1, kinds=(), duration_ns=duration_ns))
@@ -125,3 +127,10 @@ def test_program_may_finish_its_own_values_but_no_acceptor_may_leave_early(tmp_p
     check = crashes(tmp_path, OWN_VALUES, victim, "os._exit(0)")
     assert check.verdict == verdict
     assert "exit/finished" in [excuse.rule for excuse in check.excused]
+
+
+@pytest.mark.parametrize(
+    ("harm", "verdict"), [("return", "INCONCLUSIVE"), ("_thread.start_new_thread(say, ('hi',))", "PASS")]
+)
+def test_thread_of_an_acceptor_may_not_end_but_another_may(tmp_path, harm, verdict):
+    assert crashes(tmp_path, FORKED + VOTES, "a3", harm, has_threads=True).verdict == verdict
