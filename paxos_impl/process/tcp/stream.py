@@ -16,6 +16,7 @@ from paxos_impl.process.tcp.tls import OLD_RELEASE, Tls
 from paxos_impl.process.tcp.wire import HELLO_BYTES_MAX, LENGTH, BadInput
 
 READ_BYTES = 1 << 16
+_CLOSED = "the other side closed the connection"
 
 
 class Stream:
@@ -74,11 +75,12 @@ class Stream:
             data = self._socket.recv(READ_BYTES)
         except BlockingIOError:
             return []
-        if not data and self._is_caller and not self.tls.is_established:
-            raise BadInput(f"it closed the connection during the TLS handshake; {OLD_RELEASE}")
-        if not data:
-            raise ConnectionError("the other side closed the connection")
-        data = self._decrypt(data)
+        if not self.tls.is_established:
+            data = self._shake_hands(data)
+        elif data:
+            data = self.tls.decrypt(data)
+        else:
+            raise ConnectionError(_CLOSED)
         if not self._unread and len(data) >= LENGTH.size:
             (length,) = LENGTH.unpack_from(data)
             if length == len(data) - LENGTH.size <= self.frame_bytes_max:  # the usual case: exactly one frame
@@ -89,17 +91,20 @@ class Stream:
     def close(self) -> None:
         self._socket.close()
 
-    def _decrypt(self, data: bytes) -> bytes:
-        was_established = self.tls.is_established
+    def _shake_hands(self, data: bytes) -> bytes:
+        """Answer a step of the handshake. Returns the data that came with its end."""
+        if not data and self._is_caller:
+            raise BadInput(f"it closed the connection during the TLS handshake; {OLD_RELEASE}")
+        if not data:
+            raise ConnectionError(_CLOSED)
         try:
             plain = self.tls.decrypt(data)
         except OSError:
             with suppress(OSError):
                 self._socket.send(self.tls.own_records())
             raise
-        if not was_established and (answer := self.tls.own_records()):
-            self.unsent += answer
-            self.flush()
+        self.unsent += self.tls.own_records()
+        self.flush()
         return plain
 
     def _take_frames(self) -> Iterator[bytes]:

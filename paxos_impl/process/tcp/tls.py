@@ -8,6 +8,7 @@ import itertools
 import os
 import secrets
 import ssl
+from collections.abc import Callable
 from contextlib import suppress
 from functools import lru_cache, partial
 
@@ -39,26 +40,32 @@ class Tls:
         self._incoming = ssl.MemoryBIO()
         self._outgoing = ssl.MemoryBIO()
         self._session = credentials.wrap_bio(self._incoming, self._outgoing, self._is_server, server_name)
+        native = self._session._sslobj  # type: ignore[attr-defined]  # the wrappers only cost time
+        self._write: Callable[[bytes], int] = native.write
+        self._read: Callable[[int], bytes] = native.read
 
     def encrypt(self, data: bytes) -> bytes:
         """Return what must be sent now. Data waits until the other side has proved itself."""
         if self.is_established:
-            self._session.write(data)
+            self._write(data)
         else:
             self._waiting += data
             self._continue_handshake()
         return self._outgoing.read()
 
     def decrypt(self, data: bytes) -> bytes:
-        """Raises OSError. Until the handshake is over, and after an error, send ``own_records`` afterwards."""
+        """Raises OSError. During the handshake, send ``own_records`` afterwards."""
         self._incoming.write(data)
         if not self.is_established:
             self._first_byte = self._first_byte or data[:1]
             self._continue_handshake()
+            if not self.is_established or not self._incoming.pending:
+                return b""
         plain = b""
         try:
             # Each read takes one whole record. A read that finds none costs more than decrypting does.
-            while self.is_established and self._incoming.pending and (piece := self._session.read(_RECORD_BYTES)):
+            plain = self._read(_RECORD_BYTES)
+            while self._incoming.pending and (piece := self._read(_RECORD_BYTES)):
                 plain += piece
         except ssl.SSLWantReadError:
             pass
@@ -85,7 +92,7 @@ class Tls:
             raise BadInput(self._explain(error)) from error
         self.is_established = True
         if self._waiting:
-            self._session.write(self._waiting)
+            self._write(self._waiting)
             self._waiting = b""
 
     def _explain(self, error: ssl.SSLError) -> str:
