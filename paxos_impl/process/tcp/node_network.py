@@ -16,6 +16,7 @@ import ssl
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_NODE, AnyMessage
 from paxos_impl.process.mailbox import UNREADABLE
@@ -47,31 +48,18 @@ _WARNINGS_MAX = 20
 """At most this many different warnings are printed within ``_SAME_WARNING_S``."""
 
 
+@dataclass(eq=False, slots=True)
 class _Connection:
-    __slots__ = (
-        "dialed",
-        "heard_s",
-        "incarnation",
-        "is_connecting",
-        "is_waiting_for_room",
-        "remote",
-        "sender",
-        "stream",
-        "takes_positions",
-    )
-
-    def __init__(self, stream: Stream, remote: str, dialed: int, now_s: float) -> None:
-        self.stream = stream
-        self.remote = remote
-        self.dialed = dialed
-        """The peer that this node has dialed; ``NO_NODE`` for an accepted connection."""
-        self.sender = NO_NODE
-        """Who is at the other end; ``NO_NODE`` until the handshake is over."""
-        self.incarnation = 0
-        self.heard_s = now_s
-        self.is_connecting = dialed != NO_NODE
-        self.is_waiting_for_room = False
-        self.takes_positions = False
+    stream: Stream
+    remote: str
+    dialed: int
+    """The peer that this node has dialed; ``NO_NODE`` for an accepted connection."""
+    heard_s: float
+    is_connecting: bool = False
+    sender: int = NO_NODE
+    """Who is at the other end; ``NO_NODE`` until the handshake is over."""
+    incarnation: int = 0
+    is_waiting_for_room: bool = False
 
     @property
     def is_peer(self) -> bool:
@@ -233,7 +221,6 @@ class NodeNetwork:
         self._by_sender[hello.sender] = connection
         connection.sender = hello.sender
         connection.incarnation = hello.incarnation
-        connection.takes_positions = hello.position != wire.NO_POSITION
         connection.stream.frame_bytes_max = wire.FRAME_BYTES_MAX if connection.is_peer else wire.REQUEST_BYTES_MAX
         if not is_accepted:
             connection.stream.send(wire.frame([]))  # the other side has heard nothing for a round trip
@@ -277,7 +264,7 @@ class NodeNetwork:
             if now_s - connection.heard_s > max(SILENCE_S, self._least_silence_s):
                 self._close(connection)
             elif is_ping_due and connection.sender != NO_NODE and not connection.stream.unsent:
-                self._send(connection, wire.frame([self._admission.position()] if connection.takes_positions else []))
+                self._send(connection, wire.frame([self._admission.position()]))
         for peer, dialer in self._dialers.items():
             if not dialer.is_connected:
                 self._dial(peer, dialer, now_s)
@@ -290,7 +277,7 @@ class NodeNetwork:
             return
         with suppress(OSError):
             stream = Stream.dial(target, self._calling, dialer.address.host)
-            connection = _Connection(stream, str(dialer.address), peer, now_s)
+            connection = _Connection(stream, str(dialer.address), peer, now_s, is_connecting=True)
             self._add(connection)
             dialer.is_connected = True
             self._send(connection, wire.frame(self._admission.hello_for(peer)))

@@ -31,7 +31,7 @@ class BadInput(OSError):
 class LogPosition(Message, frozen=True, order=True, tag=100):
     """How far the sender's log is durable. It only grows, unless the directory is replaced by an old copy.
 
-    A node pings with it those peers whose ``Hello`` has one.
+    A node pings its peers with it.
     """
 
     since: int
