@@ -544,7 +544,8 @@ class Liveness:
             text += f"; the last instance that a learner printed was {instances[-1]}"
         if down:
             text += f"; only {joined(down)} stayed down"
-        if any(killed_children(self._case, node) for node in self._alive):
+        has_lost_child = any(killed_children(self._case, node) for node in self._alive)
+        if has_lost_child and not self._doubt_about_children(self._run.faults):
             text += f"; an acceptor was killed, and {QUEUE_LOCK}"
         violation = self._run.violation(text, rule=STALLED_RULE, anomaly="No progress")
         violation = replace(violation, time_ns=self._case.started_ns + since_ns)
