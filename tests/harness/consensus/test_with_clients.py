@@ -174,15 +174,21 @@ def test_declared_items_tell_values_from_ids(client):
     assert lost >= {"acknowledged/not-learned", "progress/lost-request"}
 
 
-def test_log_without_the_values_passes_only_with_a_waiver():
+def test_reads_stand_in_for_a_log_without_the_values():
     result = run_store("prints hashes", connect("Client"), SAME_HASHES)
-    assert result.verdict == "INCONCLUSIVE"
-    assert result.results.sentence.startswith("validity not checked")
-    result = run_store("prints hashes", connect("Client"), SAME_HASHES, "waived = ('validity',)")
     assert result.verdict == "PASS"
     assert {"agreement", "catch-up", "linearizability"} <= made_checks(result)
-    assert status_of(result)["validity"] == "waived"
-    assert status_of(result)["acknowledged writes"] == "checked"  # by the final reads
+    assert made_checks(result).isdisjoint({"validity", "acknowledged"})
+    assert status_of(result)["validity"] == status_of(result)["acknowledged writes"] == "checked"
+
+
+def test_log_without_the_values_passes_without_reads_only_with_waivers():
+    result = run_store("prints hashes", connect("Writer"), SAME_HASHES)
+    assert result.verdict == "INCONCLUSIVE"
+    assert result.results.sentence.startswith("validity and acknowledged writes not checked")
+    result = run_store("prints hashes", connect("Writer"), SAME_HASHES, "waived = ('validity', 'acknowledged')")
+    assert result.verdict == "PASS"
+    assert status_of(result)["validity"] == status_of(result)["acknowledged writes"] == "waived"
 
 
 def test_stuck_learner_fails_although_the_log_does_not_show_the_values():
