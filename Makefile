@@ -21,11 +21,11 @@ TORTURE_ROLES := --duration 26s
 # Lockstep needs real processes, and so Linux.
 TORTURE_SIMULATE := --for 15s $(if $(filter Linux,$(shell uname -s)),--lockstep 2)
 TOOLCHAINS := python go=1.15 go openjdk=17 openjdk
-SLOW_WITH_ETCD := tests/harness/runs/test_known_systems_slow.py tests/harness/backends/boxes/disk/test_databases.py
+SLOW_WITH_ETCD := tests/harness/runs/test_known_systems_slow.py tests/harness/programs/boxes/disk/test_databases.py
 # These nightly tests are parts of their own.
 STARTS := tests/harness/systems/bundled/test_starts.py
-REPLAYS := tests/harness/backends/virtual/test_bundled_systems.py
-REQUESTS := tests/harness/backends/virtual/requests
+REPLAYS := tests/harness/programs/virtual/test_bundled_systems.py
+REQUESTS := tests/harness/programs/servers/applications
 DEPLOYMENTS := tests/harness/systems/bundled/test_deployments.py
 HUNT := tests/benchmarks/test_hunt.py
 ACCIDENTS := tests/harness/campaigns/test_accidents.py
@@ -83,7 +83,7 @@ ifneq ($(OWN_SYSTEM),)
 	@exec $(BIN)/torture run --summary --system "$$SYSTEM" $(if $(SEED),--seed '$(SEED)') $(TORTURE_OPTIONS)
 else
 	@[ -z "$$SYSTEM" ] || printf 'note: SYSTEM=%s in the environment is ignored, because it names no Python file. To test it, write it after `make torture`.\n' "$$SYSTEM" >&2
-	@exec $(BIN)/python -m harness.make_torture $(if $(SEED),--seed '$(SEED)') \
+	@exec $(BIN)/python -m harness.commands.make_torture $(if $(SEED),--seed '$(SEED)') \
 		-- $(TORTURE_ORDERS) -- $(TORTURE_RUN) -- $(TORTURE_ROLES) -- $(TORTURE_SIMULATE)
 endif
 

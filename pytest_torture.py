@@ -1,4 +1,4 @@
-"""The entry point of the pytest plugin. The fixture itself is ``harness.pytest_fixture.Torture``.
+"""The entry point of the pytest plugin. The fixture itself is ``harness.api.pytest_fixture.Torture``.
 
 pytest imports this module in every project that shares the environment. It is outside ``harness``, and imports nothing
 of it until a test asks for the fixture, because a project may have its own ``harness`` or ``reports`` package.
@@ -12,7 +12,7 @@ lazy from collections.abc import Sequence
 
 import pytest
 
-lazy from harness.pytest_fixture import Torture
+lazy from harness.api.pytest_fixture import Torture
 
 _PACKAGES = ("harness", "nemesis", "paxos_impl", "reports")
 
@@ -84,6 +84,6 @@ def torture(request: pytest.FixtureRequest) -> Torture:
                 "the `torture` command from the test",
                 pytrace=False,
             )
-    from harness.pytest_fixture import Torture
+    from harness.api.pytest_fixture import Torture
 
     return Torture(request)

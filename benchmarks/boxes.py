@@ -25,8 +25,8 @@ from benchmarks.measure import VALUE_BYTES, Report, Table
 from benchmarks.peers import PeerFailed
 from benchmarks.peers.etcd import ANSWER_S, KEY_FIELD, PUT, VALUE_FIELD
 from benchmarks.peers.grpc_calls import CallFailed, Connection, bytes_field
-from harness.backends.boxes.backend import BoxesBackend
 from harness.backends.probe.abilities import why_no_boxes
+from harness.programs.boxes.backend import BoxesBackend
 from harness.systems.bundled.etcd import Etcd
 from harness.systems.bundled.etcd_gateway import CLIENTS
 from harness.systems.system import Cluster, Node

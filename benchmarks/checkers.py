@@ -23,13 +23,13 @@ from numpy.typing import NDArray
 from rich.console import Console
 from rich.table import Table
 
-from harness.checkers.histories.export import write_edn, write_native
-from harness.checkers.histories.reader import read_history
-from harness.checkers.learned_values import LearnedValues
+from harness.checkers.agreement import LearnedValues
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op
 from harness.checkers.linearizability.models import CasRegister
 from harness.checkers.linearizability.zones import CAS, READ, WRITE, Columns, check_columns
+from harness.foreign.histories.export import write_edn, write_native
+from harness.foreign.histories.reader import read_history
 from harness.paxos.oracles.all_oracles import OnlineOracles
 from harness.record.rows import Command, Operation, RowWriter, read_rows
 

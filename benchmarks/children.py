@@ -7,7 +7,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any
 
-from harness.ipc.children import die_with_parent
+from harness.host.children import die_with_parent
 
 ROOT = Path(__file__).parent.parent
 EXIT_TIMEOUT_S = 5.0

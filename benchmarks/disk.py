@@ -11,11 +11,11 @@ from pathlib import Path
 
 from benchmarks.measure import Report, Table
 from benchmarks.peers import PeerFailed
-from harness.backends.boxes.disk.control import DiskControl
-from harness.backends.boxes.disk.mount import mount
-from harness.backends.boxes.disk.server import serve
 from harness.backends.isolation.namespaces import Space, enter_user_namespace, unshare
 from harness.backends.probe.abilities import abilities
+from harness.programs.boxes.disk.control import DiskControl
+from harness.programs.boxes.disk.mount import mount
+from harness.programs.boxes.disk.server import serve
 
 RECORD = b"x" * 100
 PAGE = bytes(4096)

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import click
 
+from harness.host.temporary import TemporaryDirectory
 from harness.paxos.gate.entered_functions import EnteredFunctions
 from harness.paxos.gate.functions import changed_functions
 from harness.paxos.gate.nearest_tests import NearestTests
@@ -15,7 +16,6 @@ from harness.paxos.gate.unit_tests import NEEDED_BY_TESTS, QUICK
 from harness.paxos.meters.requests import CheckTests
 from harness.record.own_commit import PACKAGE_ROOT
 from harness.regression.changed_lines import Line
-from harness.temporary import TemporaryDirectory
 
 ALLOWED_S = 600.0
 

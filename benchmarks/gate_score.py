@@ -19,11 +19,11 @@ import click
 import psutil
 
 from harness.commands.options import Duration
+from harness.host.temporary import TemporaryDirectory
 from harness.paxos.gate.revision import borrow_compiled, environment_for
 from harness.paxos.gate.sources import PACKAGES
 from harness.record.own_commit import PACKAGE_ROOT
 from harness.regression.repository import Repository
-from harness.temporary import TemporaryDirectory
 
 FAILING = (1, 4)
 ONLY_THE_VERDICT = """

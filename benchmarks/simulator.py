@@ -22,7 +22,7 @@ from harness.campaigns.campaign import run_campaign
 from harness.campaigns.tasks import seeds
 from harness.paxos.backends.lockstep.simulation import run_in_lockstep
 from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation
-from harness.workers.pool import local_executor
+from harness.runs.workers.pool import local_executor
 from nemesis.plan import SECOND, Plan, Workload
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame

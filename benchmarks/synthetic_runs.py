@@ -9,18 +9,18 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from harness.backends.lines.coverage import Coverage, ProgramCoverage, pack_outline, to_bits
-from harness.backends.lines.table import Function, Line, Outline
 from harness.campaigns.tasks import RunRow, Task
+from harness.failures.findings.known import Known
+from harness.failures.findings.symptoms import CRASH, WRONG_DATA, Failure
 from harness.failures.reproducing.runner import Attempt, Begun
-from harness.findings.known import Known
-from harness.findings.symptoms import CRASH, WRONG_DATA, Failure
+from harness.programs.lines.coverage import Coverage, ProgramCoverage, pack_outline, to_bits
+from harness.programs.lines.table import Function, Line, Outline
 from harness.record.log_warnings import LogWarning, LogWarnings
 from harness.record.results import Verdict
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Cluster, Plan, SystemUsed
 from nemesis.plan.reproducer import Symptom
-from nemesis.strategies.storm.memory import FRESH, OTHER, EpisodeRecord, Hits, Memory, Totals
+from nemesis.search_memory.memory import FRESH, OTHER, EpisodeRecord, Hits, Memory, Totals
 
 SITES = [f"file:write {name}-{'x' * length}/*.log" for name in ("wal", "snap", "db", "meta") for length in range(50)]
 CONTEXTS = [f"stimulus {letter}" for letter in "abcdefghijkl"]

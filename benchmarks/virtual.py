@@ -14,9 +14,9 @@ from benchmarks.children import Children
 from benchmarks.measure import Report, Table
 from benchmarks.peers import PeerFailed
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.backends.virtual.messages import Program, Setup
-from harness.backends.virtual.tracer_handle import Tracer
 from harness.errors import UserError
+from harness.programs.virtual.messages import Program, Setup
+from harness.programs.virtual.tracer_handle import Tracer
 from harness.runs.execute import execute
 from harness.runs.system_plan import PlanOptions, plan_for
 from harness.stored.plans import load_plan

@@ -22,17 +22,17 @@ if TYPE_CHECKING:
     from harness.api.running import simulate as simulate
     from harness.checkers.checker import Checker as Checker
     from harness.checkers.checker import Inconclusive as Inconclusive
-    from harness.consensus.system import Consensus as Consensus
     from harness.errors import HarnessFault as HarnessFault
     from harness.errors import UserError as UserError
+    from harness.programs.consensus.system import Consensus as Consensus
     from harness.record.quantiles import quantile as quantile
-    from harness.systems.containers.compose.variables import Variables as Variables
     from harness.systems.image import Image as Image
     from harness.systems.service import Service as Service
     from harness.systems.settings import Between as Between
     from harness.systems.settings import OneOf as OneOf
     from harness.systems.system import Refused as Refused
     from harness.systems.system import System as System
+    from harness.systems.variables.variables import Variables as Variables
     from harness.workloads.specified.declarations import ANY as ANY
     from harness.workloads.specified.declarations import Specification as Specification
     from harness.workloads.specified.declarations import earlier as earlier
@@ -55,9 +55,9 @@ _EXPORTS = {
     "harness.api.retesting": ("add_known", "retest"),
     "harness.api.running": ("run", "simulate"),
     "harness.checkers.checker": ("Checker", "Inconclusive"),
-    "harness.systems.containers.compose.variables": ("Variables",),
+    "harness.systems.variables.variables": ("Variables",),
     "harness.errors": ("HarnessFault", "UserError"),
-    "harness.consensus.system": ("Consensus",),
+    "harness.programs.consensus.system": ("Consensus",),
     "harness.systems.image": ("Image",),
     "harness.systems.service": ("Service",),
     "harness.systems.settings": ("Between", "OneOf"),
@@ -89,7 +89,7 @@ if not TYPE_CHECKING:
         module = next((module for module, names in _EXPORTS.items() if name in names), None)
         if module is None:
             raise AttributeError(f"module 'harness' has no attribute {name!r}")
-        from harness.hidden_packages import explaining_hidden_packages
+        from harness.host.hidden_packages import explaining_hidden_packages
 
         with explaining_hidden_packages():
             if name in _WRITE_REPORTS:

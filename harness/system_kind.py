@@ -16,30 +16,30 @@ lazy from harness.checkers.case import Case
 lazy from harness.checkers.outages.attribution import Witness
 lazy from harness.checkers.properties import Demands
 lazy from harness.checkers.recorded import missed_targets
-lazy from harness.consensus.clients import submissions
-lazy from harness.consensus.kind import CONSENSUS, CONSENSUS_WITH_CLIENTS
-lazy from harness.consensus.system import Consensus
 lazy from harness.failures.explaining.black_box import DisputeAccount
 lazy from harness.failures.explaining.evidence import Evidence
 lazy from harness.failures.explaining.explain import Progress
 lazy from harness.failures.explaining.subject import Subject
 lazy from harness.failures.reproducing.runner import Best, Runner
 lazy from harness.failures.reproducing.variations import Paced
-lazy from harness.maelstrom.kind import MAELSTROM
+lazy from harness.foreign.maelstrom.kind import MAELSTROM
 lazy from harness.paxos.kind import BUILT_IN_PAXOS
+lazy from harness.programs.consensus.clients import submissions
+lazy from harness.programs.consensus.kind import CONSENSUS, CONSENSUS_WITH_CLIENTS
+lazy from harness.programs.consensus.system import Consensus
+lazy from harness.programs.kind import ANY_PROGRAM, AnyProgram
 lazy from harness.record.availability import Availability
 lazy from harness.record.explanation import Explanation
 lazy from harness.record.fault_reach import NodeEvent
+lazy from harness.record.redaction.masking import Mask
 lazy from harness.record.results import CheckResult, FaultResult, Violation
 lazy from harness.record.terms import Term
-lazy from harness.redaction.masking import Mask
 lazy from harness.regression.measure import Measured
 lazy from harness.regression.system import costs
 lazy from harness.regression.system.service import Service
 lazy from harness.runs.run import ProcedureClass
 lazy from harness.runs.system_plan import PlanOptions
 lazy from harness.runs.trial_result import Trial
-lazy from harness.systems.kind import ANY_PROGRAM, AnyProgram
 lazy from harness.systems.system import Cluster, System
 lazy from harness.workloads.workload import Workload
 lazy from nemesis.faults import Fault
@@ -48,7 +48,7 @@ lazy from nemesis.plan.reproducer import Symptom, Wait
 lazy from nemesis.strategy import Strategy
 lazy from paxos_impl.ipc.seq_queue import SeqQueue
 lazy from reports.model import RunModel
-lazy from reports.paxos import agreement
+lazy from reports.paxos import slot_grid as agreement
 
 CLIENT_HOOKS = ("connect", "connect_cluster", "client_command")
 

@@ -30,8 +30,8 @@ from typing import NamedTuple
 
 import psutil
 
-from harness.ipc import procfs
-from harness.ipc.procfs import GONE, STOPS
+from harness.host import procfs
+from harness.host.procfs import GONE, STOPS
 from nemesis.backend_interface import Evidence, NotSupported
 
 CONFIRM_S = 2.0

@@ -21,8 +21,8 @@ import signal
 import sys
 import time
 
-from harness.ipc import procfs
-from harness.ipc.procfs import GONE, IDLE, STOPS
+from harness.host import procfs
+from harness.host.procfs import GONE, IDLE, STOPS
 
 POLL_S = 0.2
 """How often to check whether the harness is still running."""

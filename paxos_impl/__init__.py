@@ -31,14 +31,14 @@ lazy from paxos_impl.errors import (
     PaxosError,
     SetupError,
 )
-lazy from paxos_impl.process.admin.restoring import restore
-lazy from paxos_impl.process.admin.salvage import backup_directory
-lazy from paxos_impl.process.clients.asynchronous import AsyncClient
-lazy from paxos_impl.process.clients.blocking import Client
-lazy from paxos_impl.process.cluster import Cluster
-lazy from paxos_impl.process.tcp.admin import Admin
-lazy from paxos_impl.process.tcp.connecting import connect, connect_async
-lazy from paxos_impl.process.tcp.server import init_directory, serve
+lazy from paxos_impl.library.admin.restoring import restore
+lazy from paxos_impl.library.admin.salvage import backup_directory
+lazy from paxos_impl.library.clients.asynchronous import AsyncClient
+lazy from paxos_impl.library.clients.blocking import Client
+lazy from paxos_impl.library.cluster import Cluster
+lazy from paxos_impl.library.tcp.admin import Admin
+lazy from paxos_impl.library.tcp.connecting import connect, connect_async
+lazy from paxos_impl.library.tcp.server import init_directory, serve
 lazy from paxos_impl.settings import Settings
 lazy from paxos_impl.state.kv import KeyValueStore
 lazy from paxos_impl.state_machine import StateMachine, read_only

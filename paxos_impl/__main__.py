@@ -3,7 +3,7 @@
 import os
 import sys
 
-lazy from paxos_impl.process.tcp.command_line import main
+lazy from paxos_impl.library.tcp.command_line import main
 
 if __name__ == "__main__":
     if "PYTHONHASHSEED" not in os.environ:  # one seed gives a set the same order on every node and after a restart

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from pkgutil import resolve_name
 
-from harness.files import write_atomically
+from harness.host.files import write_atomically
 from reports.figures.picture_stamp import Stamp
 from reports.formats import junit, summary
 from reports.loading import load

@@ -10,8 +10,8 @@ import unicodedata
 from collections.abc import Sequence
 from typing import Any
 
-from harness.abridging import last_words
 from harness.record.rows import Command, client_name
+from harness.text.abridging import last_words
 
 VALUE_LIMIT = 80
 """A report shows this many characters of an untrusted value, and then its length."""

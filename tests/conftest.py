@@ -87,7 +87,7 @@ def _library_has_its_own_home(tmp_path_factory):
 def _no_launcher_outlives_its_tests():
     """Virtual time keeps a warm process between runs, which tests that count child processes must not find."""
     yield
-    if launcher := sys.modules.get("harness.backends.virtual.tracer_handle"):
+    if launcher := sys.modules.get("harness.programs.virtual.tracer_handle"):
         launcher.stop_launchers()
 
 

@@ -1,6 +1,6 @@
 """Each excuse needs a *guilty twin*: a test in which a real bug looks almost like what it excuses, and is reported.
 
-Most are an ``edge`` in ``harness/checkers/blackbox/test_excuses.py``. Any other carries ``@guilty_twin("RULE")``.
+Most are an ``edge`` in ``harness/programs/checks/test_excuses.py``. Any other carries ``@guilty_twin("RULE")``.
 """
 
 import ast

@@ -11,7 +11,7 @@ from tests import time_limits
 
 HANGING = """
 import threading
-from harness.time_limit import time_limit
+from harness.host.time_limit import time_limit
 
 def test_hangs():
     with time_limit(600):  # it borrows the timer of the process

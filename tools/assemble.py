@@ -1,4 +1,4 @@
-"""Rebuild the stored machine code from ``harness/backends/virtual/assembly/*.s``. It needs GNU binutils for x86-64.
+"""Rebuild the stored machine code from ``harness/programs/virtual/assembly/*.s``. It needs GNU binutils for x86-64.
 
 Run it as ``python -m tools.assemble``.
 """
@@ -14,8 +14,8 @@ from pathlib import Path
 from elftools.elf.elffile import ELFFile
 from elftools.elf.sections import SymbolTableSection
 
-from harness.backends.virtual.kernel import injected_code
-from harness.backends.virtual.runtimes import java_agent
+from harness.programs.virtual.kernel import injected_code
+from harness.programs.virtual.runtimes import java_agent
 
 
 def build_injected_code() -> str:

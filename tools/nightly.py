@@ -20,7 +20,7 @@ from typing import Literal
 import msgspec
 import psutil
 
-from harness.files import write_atomically
+from harness.host.files import write_atomically
 from harness.record.own_commit import own_commit
 
 DIRECTORY = Path("store/nightly")

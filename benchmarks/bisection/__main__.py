@@ -11,7 +11,7 @@ import click
 
 from benchmarks.bisection.project import BUILD, write_history
 from harness.backends.python_command import python
-from harness.temporary import TemporaryDirectory
+from harness.host.temporary import TemporaryDirectory
 
 COMMITS = 30
 END = COMMITS + 1

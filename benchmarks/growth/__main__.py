@@ -15,9 +15,9 @@ import click
 from benchmarks.growth.costs import FACTOR, LIMIT, Cost, Growth, hopeless_s, measure
 from benchmarks.growth.interfaces import INTERFACES, Use, interfaces_of
 from benchmarks.growth.rows import ROWS, RUN, Row
+from harness.host.temporary import TemporaryDirectory
 from harness.record.results import EXIT_CODES, Verdict
 from harness.runs.checking import PICTURES_VARIABLE
-from harness.temporary import TemporaryDirectory
 
 TRIES = 4
 """A row fails only if this many measurements in a row exceed the limit. Noise makes some of them do so."""

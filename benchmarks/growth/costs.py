@@ -14,7 +14,7 @@ import psutil
 
 from benchmarks.children import Children
 from harness.backends.isolation.namespaces import adopt_orphans
-from harness.ipc import procfs
+from harness.host import procfs
 
 FACTOR = 10
 LIMIT = 12

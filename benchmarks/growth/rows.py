@@ -8,8 +8,8 @@ from typing import NamedTuple
 from benchmarks import checkers
 from benchmarks.growth.interfaces import Use
 from benchmarks.growth.projects import PROGRAMS, SYSTEM, commit_history, write_project
-from harness.checkers.histories.export import write_native
 from harness.examples import my_store
+from harness.foreign.histories.export import write_native
 
 FAULTS_LAST_MS = 4000
 CALM: dict[str, object] = {"backend": "virtual", "faults": "none", "duration": "1s", "seed": 1}

@@ -67,7 +67,7 @@ _AGREEMENT = {
     "paxos_impl/replica.py": """
         start on_prepare on_resign on_heartbeat flush note_members on_pre_vote knows_as_removed ask_for_missing_values
         on_join_due on_clock_set_back outcome_of promised_other_node answers_clients is_saving_large_state""",
-    "harness/paxos/checkers/agreement.py": "",
+    "harness/paxos/checkers/learned_slots.py": "",
 }
 """The functions that are left out only pace messages, elect, serve clients or compare states."""
 
@@ -83,21 +83,21 @@ AREAS = {
             "tests/paxos_impl/test_*.py",
             "tests/paxos_impl/agreement",
             "tests/paxos_impl/rules",
-            "tests/harness/paxos/checkers/test_agreement.py",
+            "tests/harness/paxos/checkers/test_learned_slots.py",
         ),
     ),
     "agreement": Area(
-        _whole_files("harness/consensus/checkers", "agreement validity printed_record submission_times")
+        _whole_files("harness/programs/consensus/checkers", "agreement validity printed_record submission_times")
         | _whole_files("harness/checkers", "learned_values"),
-        tests=("tests/harness/consensus",),
+        tests=("tests/harness/programs/consensus",),
     ),
     "votes": Area(
-        _whole_files("harness/consensus/checkers", "votes vote_* ballot_order doubts step_order/*"),
-        tests=("tests/harness/consensus",),
+        _whole_files("harness/programs/consensus/checkers", "votes vote_* ballot_order doubts step_order/*"),
+        tests=("tests/harness/programs/consensus",),
     ),
     "progress": Area(
-        _whole_files("harness/consensus/checkers", "liveness missing_decisions instance_gaps"),
-        tests=("tests/harness/consensus",),
+        _whole_files("harness/programs/consensus/checkers", "liveness missing_decisions instance_gaps"),
+        tests=("tests/harness/programs/consensus",),
     ),
     "nemesis": Area(
         _whole_files("nemesis", "processes")
@@ -113,9 +113,9 @@ AREAS = {
         },
     ),
     "schedules": Area(
-        _whole_files("nemesis/strategies/consensus", "chains variations aims agenda states")
-        | _whole_files("nemesis/strategies/consensus", "chain_faults stop_events stage_faults"),
-        tests=("tests/nemesis/strategies/consensus",),
+        _whole_files("harness/programs/consensus/strategy", "chains variations aims agenda states")
+        | _whole_files("harness/programs/consensus/strategy", "chain_faults stop_events stage_faults"),
+        tests=("tests/harness/programs/consensus/strategy",),
     ),
     "figures": Area(
         _whole_files("harness/record", "availability latency periods service_level unstarted"),

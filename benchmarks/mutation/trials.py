@@ -23,7 +23,7 @@ import pytest
 
 from benchmarks.children import ROOT
 from benchmarks.mutation.edits import Mutant, functions_in
-from harness.ipc.children import die_with_parent
+from harness.host.children import die_with_parent
 
 SPARE_BYTES = 1 << 30
 """How much memory an endless loop may take."""

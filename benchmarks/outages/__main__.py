@@ -22,11 +22,11 @@ from harness.checkers.case import Case
 from harness.checkers.recorded.availability import service_level_of
 from harness.devtools.revisions import checked_out, run_python
 from harness.errors import UserError
+from harness.host.temporary import TemporaryDirectory
 from harness.record import outage_causes
 from harness.record.rows import RecordedRun
 from harness.regression.repository import Repository
 from harness.stored.plans import load_plan
-from harness.temporary import TemporaryDirectory
 from nemesis.plan import Plan
 
 CACHE = ROOT / "build" / "outages"

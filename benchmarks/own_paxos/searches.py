@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 import psutil
 
 from benchmarks.children import ROOT, Children
-from harness.ipc.children import die_with_parent
+from harness.host.children import die_with_parent
 
 POLL_S = 0.5
 SAFETY = ("agreement/", "validity/", "vote/", "promise/", "decision/")

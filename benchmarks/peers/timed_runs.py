@@ -11,8 +11,8 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.backends.lines.coverage import Coverage, read_coverage
-from harness.backends.virtual.code_sites import known_coverage
+from harness.programs.lines.coverage import Coverage, read_coverage
+from harness.programs.virtual.code_sites import known_coverage
 from harness.runs.execute import Execution, execute
 from harness.runs.system_plan import PlanOptions, base_plan
 from nemesis.faults import Fault

@@ -18,9 +18,9 @@ import paxos_impl
 from benchmarks.recovery.slow_links import SlowLinks
 from benchmarks.recovery.trial import Trial, judge
 from harness.checkers.outages.service_return import HIGHEST_UTILIZATION, compare_service, drain_ns, goal_for
+from harness.host.temporary import TemporaryDirectory
 from harness.paxos.checkers.end_of_run import Ledger, case_of
 from harness.record.rows import FaultEvent, Operation, OperationType
-from harness.temporary import TemporaryDirectory
 from nemesis.draws import choice, stream
 from nemesis.plan import SECOND, Plan, Workload
 

@@ -7,9 +7,9 @@ from unittest import mock
 
 from benchmarks.schedules.campaign import first_violation, runs_of
 from benchmarks.schedules.subjects import SUBJECTS, Subject
-from nemesis.strategies.consensus import agenda
-from nemesis.strategies.consensus.program import Program
-from nemesis.strategies.consensus.variations import WITH_CRASHES, WITHOUT_CRASHES, Variation, variations_for
+from harness.programs.consensus.strategy import agenda
+from harness.programs.consensus.strategy.program import Program
+from harness.programs.consensus.strategy.variations import WITH_CRASHES, WITHOUT_CRASHES, Variation, variations_for
 
 
 class Find(NamedTuple):

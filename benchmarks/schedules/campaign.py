@@ -6,12 +6,12 @@ from typing import NamedTuple
 
 from benchmarks.schedules.cluster import ModelledCluster
 from benchmarks.schedules.subjects import Subject
-from harness.consensus.planning import AIMS, RUN_CALLS
+from harness.programs.consensus.planning import AIMS, RUN_CALLS
+from harness.programs.consensus.strategy import search
+from harness.programs.consensus.strategy.circumstances import circumstances_of, load_of
+from harness.programs.consensus.strategy.run import Run
+from harness.programs.consensus.strategy.states import Step, states_in
 from nemesis.plan import Plan, Virtual, Workload
-from nemesis.strategies.consensus import search
-from nemesis.strategies.consensus.circumstances import circumstances_of, load_of
-from nemesis.strategies.consensus.run import Run
-from nemesis.strategies.consensus.states import Step, states_in
 from nemesis.strategies.explored import INTERLUDES, Explored, Progress, without_ending
 
 CALLS_PER_RUN = 8_000

@@ -13,7 +13,7 @@ from itertools import count
 from typing import Any, Protocol, cast
 
 from benchmarks.schedules.safety import Safety
-from harness.backends.virtual.network.arrivals import Arrivals, Message
+from harness.programs.virtual.network.arrivals import Arrivals, Message
 from nemesis.backend_interface import AgentView, Evidence, FaultHost, LinkRule
 from nemesis.faults.active_links import Links
 from nemesis.faults.clients import HOLD, RELEASE, TRICKLE

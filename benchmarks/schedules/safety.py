@@ -3,7 +3,7 @@
 from collections import defaultdict
 from typing import NamedTuple
 
-from nemesis.strategies.consensus.states import ALL_INSTANCES, RESTARTED
+from harness.programs.consensus.strategy.states import ALL_INSTANCES, RESTARTED
 from nemesis.triggers.printed_steps import ACCEPTED, LEARNED, PROMISED
 
 Ballot = tuple[int, ...]

@@ -7,10 +7,10 @@ from msgspec.structs import replace
 
 from benchmarks.schedules import leader, leaderless
 from benchmarks.schedules.cluster import Agent, Host, ModelledCluster
+from harness.programs.consensus.strategy.program import Printed, Program
+from harness.programs.consensus.strategy.time_scale import TimeScale
 from nemesis.plan import MILLISECOND, Cluster, Pace, Plan
 from nemesis.scheduling.episodes.ballots import Declared
-from nemesis.strategies.consensus.program import Printed, Program
-from nemesis.strategies.consensus.time_scale import TimeScale
 from nemesis.tolerance.fault_model import USUAL_KINDS, FaultModel
 
 _PACE = Pace(15 * MILLISECOND, 4 * MILLISECOND, reaction_ns=2 * MILLISECOND, removal="partition")

@@ -10,34 +10,34 @@ SOURCE = ("harness", "nemesis", "paxos_impl", "reports", "benchmarks", "tests/bl
 
 
 def _without_stimuli(*names: str) -> dict[str, str]:
-    return {"strategies/storm/catalogue.py": "\n".join(f"del STIMULI[{name!r}]" for name in names)}
+    return {"harness/programs/servers/storm/catalogue.py": "\n".join(f"del STIMULI[{name!r}]" for name in names)}
 
 
 def _without_sweeps(*names: str) -> dict[str, str]:
-    return {"strategies/storm/selection.py": "\n".join(f"del SWEEPS[{name!r}]" for name in names)}
+    return {"harness/programs/servers/storm/selection.py": "\n".join(f"del SWEEPS[{name!r}]" for name in names)}
 
 
 ABLATIONS = {
-    "table": {"strategies/storm/table/filler.py": "def allowed_ways(offer, kinds): return []"},
+    "table": {"harness/programs/servers/storm/table/filler.py": "def allowed_ways(offer, kinds): return []"},
     "line-sweep": _without_sweeps("line sweep"),
     "race-sweep": _without_sweeps("race sweep"),
     "send-sweep": _without_sweeps("send sweep"),
-    "broken-connections": {"strategies/storm/kinds.py": "ONLY_ON_REQUEST |= {SEVER}"},
+    "broken-connections": {"search_memory/kinds.py": "ONLY_ON_REQUEST |= {SEVER}"},
     "writes-in-doubt": _without_stimuli("writes in doubt"),
     "forgotten-vote": _without_stimuli("forgotten vote"),
     "disturbed-transfers": _without_sweeps("crashed join", "live transfer"),
     "joins": _without_stimuli("replaced member"),
-    "favourites": {"strategies/storm/turns.py": "FAVOURED_SHARE = 1"},
+    "favourites": {"harness/programs/servers/storm/turns.py": "FAVOURED_SHARE = 1"},
     "needed-disk": _without_stimuli("needed disk fails"),
     "comeback": _without_stimuli("comeback"),
-    "at-rest": {"strategies/storm/strikes.py": "del STRIKES['at rest']"},
+    "at-rest": {"harness/programs/servers/storm/strikes.py": "del STRIKES['at rest']"},
     "endurance": _without_stimuli("minority away", "growing lag", "large batch"),
     "lost-tail": _without_stimuli("lost tail"),
-    "old-messages": {"strategies/storm/kinds.py": "ONLY_ON_REQUEST |= {WITHHOLD}"},
-    "interleaving": {"strategies/storm/kinds.py": "ONLY_ON_REQUEST |= {INTERLEAVE}"},
+    "old-messages": {"search_memory/kinds.py": "ONLY_ON_REQUEST |= {WITHHOLD}"},
+    "interleaving": {"search_memory/kinds.py": "ONLY_ON_REQUEST |= {INTERLEAVE}"},
     "surges": {
-        "strategies/storm/kinds.py": "ONLY_ON_REQUEST |= {'surge'}",
-        "strategies/storm/__init__.py": "LIGHT_RATES = VIRTUAL_RATES; FEW_CLIENTS = CLIENTS",
+        "search_memory/kinds.py": "ONLY_ON_REQUEST |= {'surge'}",
+        "harness/programs/servers/storm/__init__.py": "LIGHT_RATES = VIRTUAL_RATES; FEW_CLIENTS = CLIENTS",
     },
 }
 """Mechanism -> a file in ``nemesis`` -> the code to append to it."""

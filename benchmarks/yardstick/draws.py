@@ -21,7 +21,7 @@ from benchmarks.mutation.edits import Mutant
 from benchmarks.yardstick.harm import MAX_RUNS, Simulated, judge
 from benchmarks.yardstick.program import PROGRAMS, Program
 from benchmarks.yardstick.simulator import Harm
-from harness.files import write_atomically
+from harness.host.files import write_atomically
 
 STALL_PATIENCE = 60
 """The runs within which a mutant must fail once only stalls are wanted. They are rare, and nearly all show that soon."""

@@ -11,16 +11,16 @@ from harness.errors import UserError
 from harness.failures.bundles.publishing import publish
 from harness.failures.bundles.writing import Bundle
 from harness.failures.reproducing.backend_choice import deterministic_backend
-from harness.ownership import claim_marked
+from harness.host.ownership import claim_marked
+from harness.host.temporary import TemporaryDirectory
+from harness.host.trust import reading
 from harness.record.results import SHRUNK_PLAN, SHRUNK_RUN
 from harness.record.store import find_run
 from harness.runs.bundle_file import PLANS, SUFFIX, has_manifest
 from harness.runs.execute import execute
 from harness.runs.stored_code import admit_plan
+from harness.runs.workers.interrupt import interruptible
 from harness.stored.plans import load_plan
-from harness.temporary import TemporaryDirectory
-from harness.trust import reading
-from harness.workers.interrupt import interruptible
 from nemesis.plan import PlanError
 
 

@@ -6,14 +6,14 @@ from typing import Any
 
 from harness.api.options import PathLike
 from harness.errors import UserError
-from harness.own_files import errors_of
+from harness.host.trust import reading
 from harness.record.results import CheckResult
 from harness.record.store import find_run
 from harness.runs.checking import check_stored_run, render
 from harness.runs.result import RunResult
-from harness.trust import reading
-lazy from harness.checkers.histories.files import check_file
-lazy from harness.checkers.histories.source import is_history_folder
+from harness.systems.own_code.own_files import errors_of
+lazy from harness.foreign.histories.files import check_file
+lazy from harness.foreign.histories.source import is_history_folder
 
 
 def check(target: PathLike, *, trust: bool = False, **options: Any) -> RunResult | CheckResult:

@@ -15,8 +15,8 @@ from harness.api.options import PathLike, SystemLike, flags, normalized
 from harness.campaigns.earlier import EarlierCampaign, load_earlier
 from harness.campaigns.memory import CampaignMemory
 from harness.errors import UserError
+from harness.record.redaction.arguments import concealed_arguments, masked_words
 from harness.record.search_files import Search, read_search
-from harness.redaction.arguments import concealed_arguments, masked_words
 from harness.systems.loading.find import DEFAULT_SYSTEM
 from nemesis.plan import SystemUsed
 

@@ -13,20 +13,20 @@ from harness.campaigns.tally import CampaignResult
 from harness.campaigns.views import MAX_REPORTS, renew_pages_above
 from harness.errors import UserError
 from harness.failures.explaining.explain import explain_run
+from harness.failures.findings.finding import kept_for
 from harness.failures.reproducing.backend_choice import deterministic_backend
 from harness.failures.reproducing.other_failures import rerunning
-from harness.findings.finding import kept_for
+from harness.host.temporary import TemporaryDirectory
 from harness.record.explanation import Explanation, run_to_explain
 from harness.record.results import SHRUNK_PLAN, SHRUNK_RUN, read_results
 from harness.record.store import claim_run, find_run, new_run_directory
 from harness.runs.checking import render
 from harness.runs.execute import execute
 from harness.runs.result import RunResult
+from harness.runs.workers.deadline import OutOfTime, deadline
+from harness.runs.workers.interrupt import interruptible
+from harness.runs.workers.pool import call_within_deadline
 from harness.stored.plans import load_plan
-from harness.temporary import TemporaryDirectory
-from harness.workers.deadline import OutOfTime, deadline
-from harness.workers.interrupt import interruptible
-from harness.workers.pool import call_within_deadline
 from nemesis.plan import Plan
 from reports.formats.findings import missing_explanation
 from reports.text.failure import is_explicable, is_traced

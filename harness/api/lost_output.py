@@ -6,7 +6,7 @@ from functools import partial
 from typing import Any, cast
 
 from harness.api.listener import Listener
-from harness.workers.interrupt import interrupt_once
+from harness.runs.workers.interrupt import interrupt_once
 
 LOST_OUTPUT = (errno.EPIPE, errno.ECONNRESET, errno.EIO, errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 """The errors of writing to a closed pipe or socket, to a closed terminal, and to a full disk."""

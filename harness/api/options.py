@@ -7,9 +7,9 @@ from typing import Any, TypedDict
 import msgspec
 
 from harness.errors import UserError
-from harness.own_files import is_own_file
 from harness.runs.written_code import with_fault_code
 from harness.systems.loading.user_code import stored_checker
+from harness.systems.own_code.own_files import is_own_file
 from harness.systems.system import System
 from nemesis.faults import KINDS, Fault
 from nemesis.faults.custom import CUSTOM, NOT_GENERATED

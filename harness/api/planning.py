@@ -19,15 +19,15 @@ from harness.api.options import SystemLike, flags
 from harness.backends.registry import BACKENDS
 from harness.campaigns.tasks import Task
 from harness.errors import UserError
-from harness.own_files import name_of
+from harness.host.time_limit import loading
 from harness.runs.plan_file import complete_plan, read_plan, stale_copy_note, without_defaults
 from harness.runs.system_plan import PlanOptions, plan_for, system_used
 from harness.system_kind import kind_for, kind_named
 from harness.systems.loading.find import DEFAULT_SYSTEM
 from harness.systems.loading.from_plan import named_system
 from harness.systems.loading.pickling import stored
+from harness.systems.own_code.own_files import name_of
 from harness.systems.system import System
-from harness.time_limit import loading
 from harness.workloads.specified.loading import is_state_machine
 from nemesis.plan import Plan, SystemUsed
 from nemesis.user_code import UserCode

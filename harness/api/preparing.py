@@ -14,12 +14,12 @@ from harness.runs.failure_inbox import FailedRun
 from harness.runs.opened_files import planned_cluster
 from harness.runs.system_plan import PlanOptions, plan_for
 from harness.runs.trial_result import Trial
+from harness.runs.workers.deadline import OutOfTime, deadline
+from harness.runs.workers.pool import call_within_deadline
 from harness.system_kind import kind_for
 from harness.systems.launching.trusted import trust_in
 from harness.systems.loading.from_plan import is_bundled, system_of, system_used
 from harness.systems.validation.likely_dependencies import missing_trust
-from harness.workers.deadline import OutOfTime, deadline
-from harness.workers.pool import call_within_deadline
 from harness.workloads.catalogue import likely_workload
 from harness.workloads.workload import is_specified_class
 from nemesis.plan import Pace, Plan
@@ -89,7 +89,7 @@ def _preflight(plan: Plan, backend: str, store: Path, listener: Listener) -> tup
         tell(hint)
     workload = likely_workload(system_used(plan).workload)
     if workload is not None and is_specified_class(workload):
-        from harness.runs.preflight.check import check_specification  # few runs need it
+        from harness.programs.servers.specifications.preflight.check import check_specification  # few runs need it
 
         listener.busy(f"trying {workload.description.name} with one client")
         check_specification(workload.description, plan, backend, store, tell)

@@ -48,7 +48,7 @@ VERDICT_PREFIXES = {"FAIL": "", "INCONCLUSIVE": "the run is inconclusive: ", "ER
 @contextmanager
 def _own_reports_package() -> Iterator[None]:
     """Temporarily make ``reports`` import the harness's package, if the user's project has one of that name."""
-    own_file = Path(__file__).resolve().parents[1] / "reports" / "__init__.py"
+    own_file = Path(__file__).resolve().parents[2] / "reports" / "__init__.py"
     spec = find_spec("reports")
     if spec and spec.origin and Path(spec.origin).resolve() == own_file:
         yield
@@ -116,7 +116,7 @@ class Torture:
     def simulate(self, system: SystemLike = None, **options: Any) -> CampaignResult:
         """Run a campaign in virtual time. The arguments are those of ``harness.simulate``."""
         from harness.api.running import simulate
-        from harness.findings.finding import NEW
+        from harness.failures.findings.finding import NEW
         from harness.runs.result import RunResult
 
         given = self._arguments(system, {"runs": self._marker_options.get("seeds"), **options})

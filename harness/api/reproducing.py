@@ -17,10 +17,10 @@ from harness.api.options import Duration, PathLike, SystemLike, check_positive, 
 from harness.api.planning import given_plan
 from harness.api.running import usable_cores
 from harness.backends.registry import find_backend, recorded_backend
-from harness.backends.virtual.fingerprint import file_hashes
 from harness.campaigns.clock import CampaignClock
 from harness.campaigns.views import renew_pages_above
 from harness.errors import HarnessFault, UserError
+from harness.failures.findings.finding import kept_for
 from harness.failures.reproducing.backend_choice import named_backend, search_backend
 from harness.failures.reproducing.ongoing import ongoing_runs
 from harness.failures.reproducing.other_failures import keeping_other_failures, rerunning, store_near
@@ -42,18 +42,18 @@ from harness.failures.reproducing.shrinking.output import (
 from harness.failures.reproducing.shrinking.result import ShrinkResult
 from harness.failures.reproducing.shrinking.runs import ShrinkRuns
 from harness.failures.reproducing.shrinking.shrinker import BUDGET, Shrinker, must_be_runnable
-from harness.findings.finding import kept_for
+from harness.host.temporary import TemporaryDirectory
+from harness.programs.virtual.fingerprint import file_hashes
 from harness.record.results import SHRUNK_RUN, Verdict, read_results
 from harness.record.store import ensure_writable, find_run, read_environment
 from harness.runs.bundle_file import is_bundle
 from harness.runs.checking import render
 from harness.runs.failure_inbox import symptoms_of
 from harness.runs.plan_file import plan_path
-from harness.temporary import TemporaryDirectory
+from harness.runs.workers.deadline import OutOfTime, deadline, seconds_left
+from harness.runs.workers.interrupt import interruptible, note_interrupt
+from harness.runs.workers.pool import WorkerDied, call_within_deadline
 from harness.text.times import planned_span
-from harness.workers.deadline import OutOfTime, deadline, seconds_left
-from harness.workers.interrupt import interruptible, note_interrupt
-from harness.workers.pool import WorkerDied, call_within_deadline
 from nemesis.plan import Plan, members
 from nemesis.plan.reproducer import Symptom
 from reports.wording import count
@@ -129,7 +129,7 @@ def _inspected(
             f"{'--trace' if trace else '--stop-at'} needs the backend virtual, but this replay uses {backend}; add "
             "--backend virtual if the system supports it"
         )
-    from harness.backends.virtual.inspection import Inspection, inspecting
+    from harness.programs.virtual.inspection import Inspection, inspecting
 
     listed = trace if isinstance(trace, str) else ",".join(trace)
     nodes = tuple(listed.split(",")) if listed else ()

@@ -21,6 +21,10 @@ from harness.api.retest_subject import subject_of
 from harness.api.running import default_jobs
 from harness.backends.registry import find_backend
 from harness.errors import UserError
+from harness.failures.findings import known as known_file
+from harness.failures.findings.finding import kept_for, other_plans_of
+from harness.failures.findings.signature import Signature
+from harness.failures.findings.symptoms import is_same, title
 from harness.failures.reproducing.backend_choice import deterministic_backend, named_backend
 from harness.failures.reproducing.causes import SHORT_PLAN, signature_of
 from harness.failures.reproducing.failing_steps import missed_by_failing_run, waits_of_failing_run
@@ -32,10 +36,8 @@ from harness.failures.reproducing.retest import MAX_IN_MEMORY_RUNS, MAX_RUNS, Pl
 from harness.failures.reproducing.runner import Attempt, Runner, runner_for
 from harness.failures.reproducing.shrinking.shrinker import must_be_runnable
 from harness.failures.reproducing.trials import Trials
-from harness.findings import known as known_file
-from harness.findings.finding import kept_for, other_plans_of
-from harness.findings.signature import Signature
-from harness.findings.symptoms import is_same, title
+from harness.host.temporary import TemporaryDirectory
+from harness.host.trust import reading
 from harness.record.archives import extracted
 from harness.record.results import SHRUNK_PLAN, Verdict, read_results, worst
 from harness.record.store import ensure_writable, find_run, new_run_directory
@@ -44,10 +46,8 @@ from harness.runs.checking import render
 from harness.runs.failure_inbox import FailedRun, expecting
 from harness.runs.plan_file import plan_path
 from harness.runs.stored_code import admit_plan
+from harness.runs.workers.interrupt import interruptible
 from harness.stored.plans import load_plan
-from harness.temporary import TemporaryDirectory
-from harness.trust import reading
-from harness.workers.interrupt import interruptible
 from nemesis.faults.verify import count_faults
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import Symptom

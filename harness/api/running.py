@@ -15,31 +15,31 @@ from harness.api.options import Duration, Options, PathLike, SystemLike, check_p
 from harness.api.planning import TaskMaker, task_maker
 from harness.api.preparing import Preparation, prepare
 from harness.backends.registry import find_backend
-from harness.backends.virtual.messages import BUSY_LOOP
 from harness.campaigns.campaign import Observer, run_campaign
 from harness.campaigns.clock import CampaignClock
 from harness.campaigns.tally import CampaignResult, CampaignState
 from harness.campaigns.tasks import Task
 from harness.campaigns.views import write_final_reports
 from harness.errors import UserError
+from harness.failures.findings.finding import Finding
+from harness.failures.findings.known import Known, broad_entry_warnings, read_known
 from harness.failures.reproducing.backend_choice import deterministic_backend, named_backend
 from harness.failures.reproducing.other_failures import keep_failed_run, keeping_other_failures
 from harness.failures.reproducing.reruns import find_causes
 from harness.failures.reproducing.runner import HANG_S, Runner, runner_for
-from harness.findings.finding import Finding
-from harness.findings.known import Known, broad_entry_warnings, read_known
+from harness.programs.virtual.messages import BUSY_LOOP
 from harness.record.store import link_latest
 from harness.runs.checking import index_store, render
 from harness.runs.execute import execute
 from harness.runs.failure_inbox import FailedRun, forward, reported_by_caller, symptoms_of
 from harness.runs.result import RunResult
 from harness.runs.run import with_time_to_settle
+from harness.runs.workers.dask_cluster import DaskExecutor, cluster_threads
+from harness.runs.workers.interrupt import interruptible
 from harness.system_kind import kind_for
 from harness.systems.loading.find import parse_settings
 from harness.systems.loading.from_plan import named_system
 from harness.text.times import planned_span
-from harness.workers.dask_cluster import DaskExecutor, cluster_threads
-from harness.workers.interrupt import interruptible
 from nemesis.plan import Plan, scaled
 
 RUNS = 100

@@ -1,4 +1,4 @@
-"""The harness's side of the processes that run a black-box system's client code (``harness/clients/processes.py``).
+"""The harness's side of the processes that run a black-box system's client code (``harness/programs/clients/processes.py``).
 
 The *load* process runs the workload.
 The *probe* process calls the system's ``setup``, then polls for readiness and leadership.
@@ -14,7 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.backends.contract import BackendError
-from harness.clients.context import Context
+from harness.programs.clients.context import Context
 from harness.system_kind import kind_declared_by
 from harness.systems.launching.node_command import PROXIES
 from harness.systems.launching.trusted import trust_in

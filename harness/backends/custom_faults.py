@@ -13,9 +13,9 @@ from typing import Any, NamedTuple
 import psutil
 
 from harness.errors import UserError
-from harness.own_code import calls
-from harness.own_code.calls import UserCodeError, call
 from harness.systems.loading.user_code import loaded
+from harness.systems.own_code import calls
+from harness.systems.own_code.calls import UserCodeError, call
 from nemesis.backend_interface import EndsTheRun, Evidence
 from nemesis.faults import Fault
 from nemesis.faults.evidence import NOT_OBSERVED

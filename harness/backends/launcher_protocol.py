@@ -20,8 +20,8 @@ from typing import IO
 
 from harness.backends.exits import check_not_killed
 from harness.backends.python_command import python
-from harness.ipc.children import wait_or_kill
-from harness.ipc.syscalls import memfd_create
+from harness.host.children import wait_or_kill
+from harness.host.syscalls import memfd_create
 
 MESSAGE_BYTES_MAX = 1 << 16
 LONG = b"long"

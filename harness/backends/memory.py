@@ -3,7 +3,7 @@
 import os
 from pathlib import Path
 
-from harness.temporary import TemporaryDirectory
+from harness.host.temporary import TemporaryDirectory
 
 MEMORY = Path("/dev/shm")
 PREFIX = "paxos-torture-"

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 
 from harness.backends.contract import LimitReached
-from harness.ipc import procfs
+from harness.host import procfs
 
 MEMORY_FILES = ("status", "smaps_rollup")
 """In /proc/PID. The first is cheap, but overestimates, because it counts a shared page once for each process."""

@@ -8,7 +8,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence
 from itertools import accumulate
 
-from harness.checkers.blackbox.runtime_errors import starts_report
+from harness.programs.checks.runtime_errors import starts_report
 from harness.record import assertions
 from harness.record.line_matches import allowing_padding
 from harness.record.log_format import ABRIDGED, LOAD_BEGINS, STAMP

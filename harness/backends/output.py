@@ -35,8 +35,8 @@ from harness.record.log_format import (
     THINNED,
 )
 from harness.record.pattern_search import first_match
+from harness.record.redaction.masking import Mask
 from harness.record.unmasked_logs import start_copy
-from harness.redaction.masking import Mask
 from harness.text.ansi import CONTROL_SEQUENCE
 
 FIRST_BYTES = 8 << 20

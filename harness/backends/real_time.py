@@ -23,7 +23,7 @@ from harness.backends.observers.processes import process_check
 from harness.backends.observers.watch import Check, Counted, Watch
 from harness.backends.open_files import with_redirected_output
 from harness.errors import HarnessFault
-from harness.ipc import procfs
+from harness.host import procfs
 from nemesis.backend_interface import AgentView, Evidence, LinkRule, MemberChange, NotSupported
 from nemesis.faults import KINDS, Fault, Parameter, steps_as
 from nemesis.faults.disks import AFFECTED_CALLS, DiskCondition

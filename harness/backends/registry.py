@@ -9,13 +9,13 @@ from harness.errors import UserError
 from nemesis.faults.custom import NEEDS_REAL_TIME, has_custom_fault
 from nemesis.plan import Plan
 from nemesis.suggest import did_you_mean
-lazy from harness.backends.boxes.backend import BoxesBackend
-lazy from harness.backends.maelstrom.backend import MaelstromBackend, NestedMaelstromBackend
-lazy from harness.backends.virtual.backend import VirtualBackend
-lazy from harness.backends.virtual.kernel import call_log
+lazy from harness.foreign.maelstrom import nested
+lazy from harness.foreign.maelstrom.backend.backend import MaelstromBackend, NestedMaelstromBackend
 lazy from harness.paxos import simulated_run
 lazy from harness.paxos.backends.processes.backend import ProcessesBackend
-lazy from harness.runs import nested
+lazy from harness.programs.boxes.backend import BoxesBackend
+lazy from harness.programs.virtual.backend import VirtualBackend
+lazy from harness.programs.virtual.kernel import call_log
 
 PAXOS = ("collapsed", "classic")
 """The deployments of the built-in Paxos."""

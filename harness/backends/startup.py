@@ -17,13 +17,12 @@ from itertools import chain
 from pathlib import Path
 from typing import Any
 
-from harness.abridging import abridged
 from harness.backends.contract import BlackBoxBackend, HasDisks
 from harness.backends.open_files import written_elsewhere
 from harness.backends.output import FIRST_BYTES
 from harness.backends.stray_data import StrayData
-from harness.checkers.blackbox.runtime_errors import reason
 from harness.errors import UserError
+from harness.programs.checks.runtime_errors import reason
 from harness.record import assertions
 from harness.record.log_lines import last_lines
 from harness.systems.launching.trusted import trust_in, trusted_programs
@@ -38,6 +37,7 @@ from harness.systems.loading.hooks import (
 )
 from harness.systems.system import System
 from harness.systems.validation.member_checks import misspelt_hooks
+from harness.text.abridging import abridged
 from nemesis.backend_interface import Evidence
 from nemesis.faults.clock_dates import CERTIFICATE_DATE, certificate_advice
 

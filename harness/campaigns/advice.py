@@ -14,12 +14,12 @@ from harness.systems.loading.hooks import cluster_sizes, other_sizes, roles_of, 
 from harness.systems.settings import Between
 from harness.systems.system import System, defines_digest, defines_leader, offers, replaces_nodes
 from nemesis.plan import Plan
-from nemesis.strategies.storm.memory import SHORTENED, Memory
+from nemesis.search_memory.memory import SHORTENED, Memory
 from nemesis.tolerance.excluded_faults import ruled_out
 from nemesis.triggers.sites import FILE
 from reports.wording import count
-lazy from nemesis.strategies.storm.effects import STATE_WORDS, never_seen
-lazy from nemesis.strategies.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
+lazy from harness.programs.servers.storm.effects import STATE_WORDS, never_seen
+lazy from harness.programs.servers.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
 
 MIN_EPISODES = 5
 """A shorter campaign has measured too little."""

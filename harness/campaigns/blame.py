@@ -3,12 +3,12 @@
 from collections import Counter
 from dataclasses import dataclass, field
 
-from harness.findings.signature import Cause
-from harness.findings.symptoms import is_same
+from harness.failures.findings.signature import Cause
+from harness.failures.findings.symptoms import is_same
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import Symptom
-lazy from nemesis.strategies.storm.episode import stimulus_in
-lazy from nemesis.strategies.storm.features import (
+lazy from harness.programs.servers.storm.episode import stimulus_in
+lazy from harness.programs.servers.storm.features import (
     BASIC_FEATURES,
     FORMING_FAULTS,
     LARGE_VALUES,

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import msgspec
 
-from harness.backends.virtual.fingerprint import file_hashes
+from harness.programs.virtual.fingerprint import file_hashes
 from harness.record.campaign_database import read_document
 from harness.system_kind import kind_for
 from nemesis.plan import Plan

@@ -29,23 +29,23 @@ from harness.campaigns.tally import CampaignResult, CampaignState
 from harness.campaigns.tasks import Task
 from harness.campaigns.triage import Triage
 from harness.errors import BuildChanged, HarnessFault, UserError
+from harness.failures.findings.finding import Finding
+from harness.failures.findings.known import Known
+from harness.failures.findings.signature import Signature
 from harness.failures.reproducing.backend_choice import search_backend
 from harness.failures.reproducing.pinning.start import on_one_build
 from harness.failures.reproducing.reruns import can_find_causes, find_causes
 from harness.failures.reproducing.runner import HANG_S, Runner, runner_for
-from harness.findings.finding import Finding
-from harness.findings.known import Known
-from harness.findings.signature import Signature
-from harness.ipc import processor_time
+from harness.host import processor_time
+from harness.host.temporary import temporary_directories_below
 from harness.record.results import Results
 from harness.runs.failure_inbox import FailedRun, open_inbox
-from harness.temporary import temporary_directories_below
-from harness.workers.deadline import OutOfTime, deadline
-from harness.workers.interrupt import deferred_interrupts
-from harness.workers.pool import WORKER_BYTES, WorkerDied, call_within_deadline, local_executor
-from harness.workers.transfer import code_hash
+from harness.runs.workers.deadline import OutOfTime, deadline
+from harness.runs.workers.interrupt import deferred_interrupts
+from harness.runs.workers.pool import WORKER_BYTES, WorkerDied, call_within_deadline, local_executor
+from harness.runs.workers.transfer import code_hash
 from nemesis.plan import Plan
-lazy from harness.campaigns.crash_images.hand_over import read_untested, write_untested
+lazy from harness.programs.servers.crash_images.scheduling.hand_over import read_untested, write_untested
 
 RETEST_SHARE = 0.6
 """The share of a time limit that retesting inherited findings may take."""

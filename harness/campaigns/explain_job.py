@@ -13,16 +13,16 @@ from harness.campaigns.shrink_budget import UNLIMITED, Allowance
 from harness.failures.reproducing.pinning.guard import pinned_attempt
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import Attempt, Runner
-from harness.ipc import processor_time
+from harness.host import processor_time
+from harness.host.temporary import PREFIX, TemporaryDirectory
 from harness.record.archives import archived, extracted
 from harness.record.explanation import Explanation
 from harness.runs.failure_inbox import FailedRun, collected_if_remote, reproducing
+from harness.runs.workers.deadline import OutOfTime, deadline_in
+from harness.runs.workers.own_process import call_in_own_process
+from harness.runs.workers.pool import call_within_deadline
 from harness.stored.plans import load_plan
 from harness.system_kind import kind_for
-from harness.temporary import PREFIX, TemporaryDirectory
-from harness.workers.deadline import OutOfTime, deadline_in
-from harness.workers.own_process import call_in_own_process
-from harness.workers.pool import call_within_deadline
 from nemesis.plan.reproducer import Symptom
 
 

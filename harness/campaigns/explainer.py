@@ -17,14 +17,14 @@ from harness.campaigns.explain_job import ExplainJob, ExplainOutcome, run_explai
 from harness.campaigns.shrink_budget import UNLIMITED, Allowance
 from harness.campaigns.views import MAX_REPORTS
 from harness.errors import HarnessFault, UserError
+from harness.failures.findings.finding import NEW, Finding
 from harness.failures.reproducing.runner import Runner, discard_record
-from harness.findings.finding import NEW, Finding
 from harness.record.archives import archived, extracted
 from harness.record.explanation import read_explanation, run_to_explain, write_explanation
 from harness.record.replacing import add_to_record
 from harness.runs.failure_inbox import forward
-from harness.workers.deadline import OutOfTime, seconds_left
-from harness.workers.pool import Pool
+from harness.runs.workers.deadline import OutOfTime, seconds_left
+from harness.runs.workers.pool import Pool
 
 
 class Explainer:

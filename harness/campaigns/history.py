@@ -9,9 +9,9 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from harness.campaigns.build import Build
+from harness.failures.findings.finding import BACK_AGAIN, FIXED, NEW, NOT_CONFIRMED, STILL_FAILING, Finding
+from harness.failures.findings.grouping import is_recurrence
 from harness.failures.reproducing.retest import PlanRetest
-from harness.findings.finding import BACK_AGAIN, FIXED, NEW, NOT_CONFIRMED, STILL_FAILING, Finding
-from harness.findings.grouping import is_recurrence
 from harness.record.results import Verdict
 
 

@@ -18,21 +18,21 @@ from harness.campaigns.tally import CampaignResult, CampaignState, FailureCluste
 from harness.campaigns.tasks import RunRow, Task, row_of_delivered
 from harness.campaigns.triage import Triage
 from harness.campaigns.views import LivePage, formatted
+from harness.failures.findings.finding import Finding
 from harness.failures.reproducing.pinning.pins import Pins
 from harness.failures.reproducing.runner import Attempt, Runner, discard_record
-from harness.findings.finding import Finding
 from harness.record.campaign_database import RESULT
 from harness.record.campaign_verdict import FINISHED, RUNNING
 from harness.record.excuses import MAX_INCIDENTS, ROLE_WITHOUT_STEPS, UNCONFIRMED_IMAGE, Excuse, Incident, suspicion
 from harness.record.safety import safety_first
 from harness.record.search_files import EPISODES
 from harness.runs.failure_inbox import FailedRun, Inbox, has_new_symptom
-from harness.workers.interrupt import deferred_interrupts
-from nemesis.strategies.storm.table.cells import State
-from nemesis.strategies.storm.table.summary import summarize
-lazy from harness.campaigns.crash_images.backlog import LOG, Backlog
-lazy from harness.campaigns.crash_images.job import CrashJob, Outcome
-lazy from nemesis.strategies.storm.table.request_rows import roles_without_steps
+from harness.runs.workers.interrupt import deferred_interrupts
+from nemesis.search_memory.table.cells import State
+from nemesis.search_memory.table.summary import summarize
+lazy from harness.programs.servers.crash_images.scheduling.backlog import LOG, Backlog
+lazy from harness.programs.servers.crash_images.scheduling.job import CrashJob, Outcome
+lazy from harness.programs.servers.storm.table.request_rows import roles_without_steps
 
 MAX_MISMATCHES = 20
 MAX_VOID_REASONS = 20

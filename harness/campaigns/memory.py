@@ -10,16 +10,16 @@ from pathlib import Path
 
 import msgspec
 
-from harness.backends.lines import coverage
-from harness.backends.lines.coverage import Coverage, read_coverage
-from harness.backends.lines.moved import surviving_sites
-from harness.backends.virtual.code_sites import known_coverage
 from harness.errors import UserError
+from harness.programs.lines import coverage
+from harness.programs.lines.coverage import Coverage, read_coverage
+from harness.programs.lines.moved import surviving_sites
+from harness.programs.virtual.code_sites import known_coverage
 from harness.record.campaign_database import is_campaign
 from harness.record.search_files import SEARCH, SITES, Search, Step, read_search, read_sites, step_spacing, thinned
 from harness.runs.scheduling import known_sites
-from nemesis.strategies.storm import forgetting
-from nemesis.strategies.storm.memory import EpisodeRecord, Memory
+from nemesis.search_memory import forgetting
+from nemesis.search_memory.memory import EpisodeRecord, Memory
 from nemesis.triggers.sites import CODE
 
 LIMIT_EVERY_RUNS = 64

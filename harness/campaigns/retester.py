@@ -10,20 +10,20 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from harness.errors import HarnessFault, UserError
+from harness.failures.findings.finding import BEST_PLAN, FIXED, Finding
+from harness.failures.findings.signature import Signature
 from harness.failures.reproducing.failing_steps import missed_by_failing_run, waits_of_failing_run
 from harness.failures.reproducing.passed_retests import earlier_pass
 from harness.failures.reproducing.retest import MAX_IN_MEMORY_RUNS, MAX_RUNS, PlanRetest, Retest
 from harness.failures.reproducing.runner import Attempt, Runner
 from harness.failures.reproducing.trials import Trials
-from harness.files import write_atomically
-from harness.findings.finding import BEST_PLAN, FIXED, Finding
-from harness.findings.signature import Signature
+from harness.host.files import write_atomically
 from harness.record.results import SHRUNK_PLAN, Verdict
 from harness.runs.failure_inbox import expecting
+from harness.runs.workers.deadline import OutOfTime, deadline
 from harness.stored.plans import encode_recorded, load_plan
 from harness.systems.loading.from_plan import named_system, system_of
 from harness.systems.settings import allows, drawn_settings
-from harness.workers.deadline import OutOfTime, deadline
 from nemesis.plan import Plan, PlanError
 from nemesis.plan.data import with_system_of
 from nemesis.plan.reproducer import Reproducer

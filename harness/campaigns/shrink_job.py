@@ -12,6 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.errors import UserError
+from harness.failures.findings.signature import Cause, Signature
 from harness.failures.reproducing.causes import suspected_cause
 from harness.failures.reproducing.plan_size import size_of
 from harness.failures.reproducing.runner import Attempt, Runner, discard_record
@@ -20,17 +21,16 @@ from harness.failures.reproducing.shrinking.goal import Goal
 from harness.failures.reproducing.shrinking.result import ShrinkResult
 from harness.failures.reproducing.shrinking.runs import ShrinkRuns
 from harness.failures.reproducing.shrinking.shrinker import BUDGET, Shrinker
-from harness.files import write_atomically
-from harness.findings.signature import Cause, Signature
-from harness.ipc import processor_time
+from harness.host import processor_time
+from harness.host.files import write_atomically
+from harness.host.temporary import PREFIX, TemporaryDirectory
 from harness.record.archives import archived
 from harness.record.safety import is_safety_rule
 from harness.runs.failure_inbox import FailedRun, collected_if_remote, reproducing
+from harness.runs.workers.deadline import OutOfTime, deadline_in
+from harness.runs.workers.own_process import call_in_own_process
+from harness.runs.workers.pool import call_within_deadline
 from harness.stored.plans import encode_recorded, load_plan
-from harness.temporary import PREFIX, TemporaryDirectory
-from harness.workers.deadline import OutOfTime, deadline_in
-from harness.workers.own_process import call_in_own_process
-from harness.workers.pool import call_within_deadline
 from nemesis.plan import Plan, PlanError
 from nemesis.plan.reproducer import Symptom
 

@@ -17,24 +17,24 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from harness import ownership
 from harness.campaigns.tasks import RunRow, Task, unpack
 from harness.campaigns.views import SCRATCH
 from harness.errors import HarnessFault, UserError, writing_to
+from harness.failures.findings.finding import BEST_PLAN, SYMPTOM_FILE, Finding, moved_to
 from harness.failures.reproducing.runner import Attempt, Runner, discard_record
 from harness.failures.reproducing.shrinking.output import SHRUNK_TEST, write_shrunk, write_shrunk_run
 from harness.failures.reproducing.shrinking.result import ShrinkResult
-from harness.files import is_disk_full, sync_path, sync_tree
-from harness.findings.finding import BEST_PLAN, SYMPTOM_FILE, Finding, moved_to
+from harness.host import ownership
+from harness.host.files import is_disk_full, sync_path, sync_tree
 from harness.record import explanation
 from harness.record.archives import extracted
 from harness.record.campaign_database import ROWS, STARTING, CampaignDatabase, remove_false_starts
 from harness.record.results import SHRUNK_PLAN, SHRUNK_RUN, read_results, write_results
 from harness.record.store import LATEST, environment, link_latest, new_run_directory, write_environment, write_plan
 from harness.runs.stored_code import remember_code
-from harness.workers.deadline import OutOfTime
-from harness.workers.interrupt import deferred_interrupts
-from harness.workers.pool import WorkerDied, call_within_deadline
+from harness.runs.workers.deadline import OutOfTime
+from harness.runs.workers.interrupt import deferred_interrupts
+from harness.runs.workers.pool import WorkerDied, call_within_deadline
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import Symptom
 

@@ -11,8 +11,8 @@ import msgspec
 from harness.campaigns.clock import CampaignClock
 from harness.campaigns.tasks import RunRow, Task
 from harness.checkers.not_tried import Untried, untried_by_both
+from harness.failures.findings.finding import Finding
 from harness.failures.reproducing.ongoing import OngoingRun
-from harness.findings.finding import Finding
 from harness.record.campaign_verdict import FINISHED, campaign_sentence, campaign_verdict
 from harness.record.excuses import Excuse, added_up
 from harness.record.log_warnings import LogWarnings
@@ -22,7 +22,7 @@ from harness.record.safety import safety_first
 from harness.record.scope import Scope
 from harness.record.strategy_totals import StrategyTotals
 from harness.runs.result import RunResult
-from nemesis.strategies.storm.table.summary import TableSummary
+from nemesis.search_memory.table.summary import TableSummary
 
 DIGEST_BYTES = 16
 CELLS_FOR_ESTIMATE = 10

@@ -25,7 +25,8 @@ from harness.errors import HarnessFault, UserError
 from harness.failures.reproducing.backend_choice import search_backend
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import HANG_S, Attempt, Runner, runner_for
-from harness.ipc import processor_time
+from harness.host import processor_time
+from harness.host.temporary import TemporaryDirectory
 from harness.record.archives import archived, extracted
 from harness.record.excuses import Excuse, from_seed
 from harness.record.log_warnings import LogWarnings
@@ -34,17 +35,16 @@ from harness.record.results import Verdict, read_results
 from harness.record.scope import Scope
 from harness.record.situations import paxos_situations
 from harness.runs.failure_inbox import FailedRun, reported_by_caller
-from harness.temporary import TemporaryDirectory
-from harness.workers.own_process import call_in_own_process
-from harness.workers.pool import WorkerDied, call_in_new_worker, local_executor
-from harness.workers.transfer import must_have_code
+from harness.runs.workers.own_process import call_in_own_process
+from harness.runs.workers.pool import WorkerDied, call_in_new_worker, local_executor
+from harness.runs.workers.transfer import must_have_code
 from nemesis.faults import target_class
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
-lazy from harness.campaigns.crash_images.source import attempt_with_images
-lazy from nemesis.strategies.storm.fitting import fitted
+lazy from harness.programs.servers.crash_images.scheduling.source import attempt_with_images
+lazy from harness.programs.servers.storm.fitting import fitted
 
 LITTLE_MEMORY = "if memory is short, free some or run fewer at once (--jobs)"
 

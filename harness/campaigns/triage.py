@@ -1,7 +1,7 @@
 """What a campaign does with its failed runs: it groups them, keeps a run of each finding, and picks what to shrink.
 
 A *member* is one failure of a run. A group of them is *open* until its ``first`` has been shrunk, and so has a cause.
-Its ``waiting`` members are then sorted again, and may start other groups (``harness/findings/grouping.py``).
+Its ``waiting`` members are then sorted again, and may start other groups (``harness/failures/findings/grouping.py``).
 """
 
 from collections.abc import Callable, Collection, Sequence
@@ -17,13 +17,13 @@ from harness.campaigns.shrink_budget import Allowance, ShrinkBudget
 from harness.campaigns.shrink_job import ShrinkJob, Shrunk
 from harness.campaigns.store import CampaignStore
 from harness.campaigns.tasks import RunRow, Task, undecided_row
+from harness.failures.findings.finding import BEST_PLAN, NEW, Finding
+from harness.failures.findings.grouping import Group, Grouping, Member
+from harness.failures.findings.known import Known
+from harness.failures.findings.signature import Signature
+from harness.failures.findings.symptoms import Failure, is_damage, is_same, is_specific
 from harness.failures.reproducing.causes import SHORT_PLAN, signature_of, suspected_cause
 from harness.failures.reproducing.runner import Attempt, Runner, discard_record
-from harness.findings.finding import BEST_PLAN, NEW, Finding
-from harness.findings.grouping import Group, Grouping, Member
-from harness.findings.known import Known
-from harness.findings.signature import Signature
-from harness.findings.symptoms import Failure, is_damage, is_same, is_specific
 from harness.record.results import Verdict
 from harness.record.safety import is_safety_rule
 from harness.stored.plans import load_plan

@@ -10,7 +10,8 @@ import msgspec
 
 from harness.campaigns.clock import CampaignClock
 from harness.campaigns.tally import CampaignResult
-from harness.files import remove_unfinished_writes
+from harness.host.files import remove_unfinished_writes
+from harness.host.temporary import remove_leftovers
 from harness.record.campaign_database import DATABASE, RESULT, export_views, is_campaign, is_running, read_document
 from harness.record.campaign_verdict import KILLED, RUNNING
 from harness.record.explanation import FILE as EXPLANATION
@@ -18,7 +19,6 @@ from harness.record.explanation import run_to_explain
 from harness.record.results import SHRUNK_RUN
 from harness.record.store import INDEX, is_own_index, store_of
 from harness.runs.checking import check_stored_run, index_store, render, render_campaign
-from harness.temporary import remove_leftovers
 
 SCRATCH = "running"
 REFRESH_S = 10.0

@@ -9,8 +9,8 @@ from typing import Any
 
 import msgspec
 
+from harness.checkers.agreement import LearnedValues
 from harness.checkers.calls import Call, OperationName
-from harness.checkers.learned_values import LearnedValues
 from harness.checkers.model import KNOWN, KeyValueModel, Outcome, shown
 from harness.record.agent_events import AgentEvents, in_time_order
 from harness.record.rows import AgentEvent, Ballot, Command, client_name

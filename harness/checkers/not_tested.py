@@ -7,9 +7,9 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox.facts import note, trusted
 from harness.checkers.case import Case
 from harness.checkers.recorded import evidence
+from harness.programs.checks.facts import note, trusted
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import CHANGED_FILES, NOT_TESTED
 from nemesis.faults import KINDS

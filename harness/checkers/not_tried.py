@@ -9,7 +9,7 @@ The list of a plan with steps also has ``TIMED_RUNS``.
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from harness.checkers.blackbox.data_elsewhere import DISK_FAULTS
+from harness.programs.checks.data_elsewhere import DISK_FAULTS
 from harness.record.excuses import DATA_ELSEWHERE, Excuse
 from harness.system_kind import kind_for
 from nemesis.faults import KINDS, Fault, fault_params, io_error, sync_error

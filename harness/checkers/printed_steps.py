@@ -7,9 +7,9 @@ last field may be only the beginning of what the program meant to print.
 import re
 from collections.abc import Callable, Collection
 
-from harness.checkers.blackbox.facts import FINISHED_NOTE, node_of
 from harness.checkers.case import Case
 from harness.checkers.recording import shortened
+from harness.programs.checks.facts import FINISHED_NOTE, node_of
 from harness.record.excuses import Excuse
 from harness.record.line_matches import swallows_another
 from harness.record.log_lines import LogLine, Logs, Printed

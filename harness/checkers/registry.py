@@ -10,7 +10,10 @@ from collections.abc import Callable, Collection, Iterable
 from types import ModuleType
 
 from harness.checkers.anomalies.naming import explain_all
-from harness.checkers.blackbox import (
+from harness.checkers.case import Case
+from harness.checkers.recorded import availability
+from harness.host.trust import UntrustedCode
+from harness.programs.checks import (
     assertions,
     complete_record,
     consistency,
@@ -25,15 +28,12 @@ from harness.checkers.blackbox import (
     set_up,
     user_checkers,
 )
-from harness.checkers.case import Case
-from harness.checkers.recorded import availability
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import RecordedRun
 from harness.record.unmasked_checks import with_unmasked_checks
 from harness.system_kind import kind_for
-from harness.trust import UntrustedCode
 from nemesis.plan import Plan
-lazy from harness.checkers.blackbox import specified_durability
+lazy from harness.programs.servers.specifications.checking import specified_durability
 
 Check = Callable[[Case], CheckResult]
 

@@ -11,9 +11,6 @@ from typing import Any
 from msgspec.structs import replace
 
 from harness.checkers import not_tested, refused_calls
-from harness.checkers.blackbox import data_elsewhere, dependencies, failovers
-from harness.checkers.blackbox.facts import final_fault
-from harness.checkers.blackbox.logged_errors import warnings_of
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.coverage import derive_verdict
@@ -23,6 +20,9 @@ from harness.checkers.properties import Decision, decide, why_inconclusive
 from harness.checkers.recorded import availability, evidence
 from harness.checkers.recorded.fault_results import fault_results
 from harness.checkers.registry import check_case, guarded
+from harness.programs.checks import data_elsewhere, dependencies, failovers
+from harness.programs.checks.facts import final_fault
+from harness.programs.checks.logged_errors import warnings_of
 from harness.record.availability import Availability
 from harness.record.excuses import in_one_run
 from harness.record.quantiles import quantiles

@@ -18,7 +18,7 @@ from harness.commands.run_output import (
     print_note,
 )
 from harness.commands.wrapping import terminal_columns, wrapped, wrapped_step
-from harness.findings.finding import NEW, NOT_CONFIRMED, STEP_IS_GONE, Finding
+from harness.failures.findings.finding import NEW, NOT_CONFIRMED, STEP_IS_GONE, Finding
 from harness.record.results import Verdict
 from reports.formats.findings import current_explanation, current_steps, description, headline, missing_explanation
 from reports.text.caveats import caveats_of, situations_as_json

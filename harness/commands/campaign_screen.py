@@ -18,14 +18,14 @@ from harness.commands.pass_screen import (
     print_pass,
     survived,
 )
-from harness.findings.finding import Finding
+from harness.failures.findings.finding import Finding
 from harness.record.excuses import RULES
 from harness.record.results import Verdict
 from harness.text.lists import joined
 from harness.text.times import span
 from nemesis.faults import Trait, kinds_with
 from nemesis.plan.clockless_steps import TIMED_RUNS
-from nemesis.strategies.storm.table.summary import TableSummary
+from nemesis.search_memory.table.summary import TableSummary
 from reports.formats.findings import description, headline
 from reports.pages.sections.fault_table import named_cells, named_steps
 from reports.pages.sections.line_coverage import summary_line

@@ -9,16 +9,16 @@ from typing import Any
 
 import click
 
+from harness.checkers.consistency_levels import ISOLATION, LEVELS
 from harness.commands.control_characters import one_line
 from harness.commands.help import Command
 from harness.commands.options import FILE, PATH, Choice, Name, given_flags, json_option, trust_option
 from harness.commands.output import emit, emit_result, print_headline
 from harness.commands.wrapping import wrapped
-from harness.consistency_levels import ISOLATION, LEVELS
 from harness.errors import UserError
-from harness.own_files import errors_of, is_own_file
+from harness.host.trust import reading
 from harness.record.results import EXIT_CODES, CheckResult
-from harness.trust import reading
+from harness.systems.own_code.own_files import errors_of, is_own_file
 
 MAX_LINE = 2000
 """Longer lines of an explanation are cut; ``--json`` has them in full."""
@@ -115,7 +115,7 @@ def command(path: Path, as_json: bool, export: Path | None, trust: bool, **optio
     A history can be Jepsen's history.edn, log or store folder, JSON, CSV, or a report of etcd's robustness tests, and
     may be compressed. Use - for standard input. See docs/reference/histories.md.
     """
-    from harness.checkers.histories.source import is_history_folder
+    from harness.foreign.histories.source import is_history_folder
 
     stream = str(path) == "-" or path.is_fifo()
     if stream or (path.is_file() and path.name != "plan.json") or is_history_folder(path):
@@ -132,8 +132,8 @@ def command(path: Path, as_json: bool, export: Path | None, trust: bool, **optio
 
 def _check_stored_run(path: Path, as_json: bool, export: Path | None, options: dict[str, Any]) -> int:
     from harness.api.checking import refuse_history_options
-    from harness.checkers.histories.export import export_run
     from harness.commands.run_output import print_verdict, summary
+    from harness.foreign.histories.export import export_run
     from harness.record.store import find_run
     from harness.runs.checking import check_stored_run, render
 
@@ -153,7 +153,7 @@ def _check_stored_run(path: Path, as_json: bool, export: Path | None, options: d
 
 def _check_stream(path: Path, as_json: bool, options: dict[str, Any]) -> int:
     """Check a history from a pipe. It must be read twice, so it is copied to a temporary file first."""
-    from harness.checkers.histories.limits import MAX_UNPACKED_BYTES, MB
+    from harness.foreign.histories.limits import MAX_UNPACKED_BYTES, MB
 
     if str(path) == "-" and sys.stdin is None:
         raise UserError("the standard input is closed; name a file, or pipe a history into it")
@@ -170,9 +170,9 @@ def _check_stream(path: Path, as_json: bool, options: dict[str, Any]) -> int:
 
 def _check_file(path: Path, as_json: bool, options: dict[str, Any], name: str = "") -> int:
     """Check a history file and return the exit code. ``name``, if given, replaces the path in error messages."""
-    from harness.checkers.histories.fields import parse_pairs
-    from harness.checkers.histories.files import check_file
-    from harness.checkers.histories.interpretation import parse_init
+    from harness.foreign.histories.fields import parse_pairs
+    from harness.foreign.histories.files import check_file
+    from harness.foreign.histories.interpretation import parse_init
 
     options = dict(options)
     if options["steps"] is None:

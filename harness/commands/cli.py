@@ -18,7 +18,7 @@ from harness.commands.control_characters import escaped_output
 from harness.commands.display import DISPLAY, can_redraw
 from harness.commands.progress_views import BusyView
 from harness.errors import BuildChanged, HarnessFault, UserError, is_users_mistake
-from harness.workers.dropped_interrupts import raising_dropped_interrupts
+from harness.runs.workers.dropped_interrupts import raising_dropped_interrupts
 
 EXIT_USAGE = 2
 EXIT_HARNESS_ERROR = 70

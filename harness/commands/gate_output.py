@@ -8,7 +8,7 @@ import msgspec
 
 from harness.commands.output import emit_result, print_headline
 from harness.errors import UserError, writing_to
-from harness.ownership import adopt_outputs, claim_marked, claim_outputs, containing, has_mark, write_output
+from harness.host.ownership import adopt_outputs, claim_marked, claim_outputs, containing, has_mark, write_output
 from harness.regression.repository import Commit
 from harness.regression.result import GateResult
 

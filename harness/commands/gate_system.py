@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from harness.commands.gate_output import claim_gate_folder, finish_gate
 from harness.commands.progress import Terminal
-from harness.findings.known import read_known
+from harness.failures.findings.known import read_known
 from harness.regression.gate import allowing_for_other_load, read_baseline
 from harness.regression.result import GateResult
 from harness.regression.system import judge

@@ -15,8 +15,8 @@ from harness.commands.help import Command
 from harness.commands.options import FILE, PATH, json_option
 from harness.commands.output import emit_result
 from harness.errors import UserError
-from harness.ownership import create_files
-lazy from harness.systems.from_compose.system_file import Compose
+from harness.host.ownership import create_files
+lazy from harness.programs.servers.containers.from_compose.system_file import Compose
 
 TEMPLATE = "my_store.py"
 SPECIFICATION_TEMPLATE = "hotel.py"
@@ -149,7 +149,7 @@ def _translate(
         if profile or env_file or once or node:
             raise UserError("--profile, --env-file, --once and --node describe a Compose file; add --compose FILE")
         return None
-    from harness.systems.from_compose.system_file import Compose
+    from harness.programs.servers.containers.from_compose.system_file import Compose
 
     for file in env_file:
         if not file.is_file():

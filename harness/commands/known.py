@@ -31,7 +31,7 @@ def command(file: Path, paths: tuple[Path, ...], name: str | None, note: str, tr
     Name a finding by its run directory or its shrunk plan. A run that has not been shrunk yet is shrunk first.
     """
     from harness.api.retesting import add_known
-    from harness.findings.known import broad_entry_warnings, read_known
+    from harness.failures.findings.known import broad_entry_warnings, read_known
 
     with Terminal(quiet=as_json) as terminal:
         for path in paths:

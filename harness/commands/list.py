@@ -135,9 +135,9 @@ def _runs(store: Path) -> list[dict[str, Any]]:
 
 
 def _plan_of(system: str) -> Plan:
+    from harness.host.time_limit import loading
     from harness.runs.system_plan import PlanOptions, base_plan
     from harness.systems.loading.find import DEFAULT_SYSTEM
-    from harness.time_limit import loading
     from nemesis.plan import Plan
 
     with loading(system):

@@ -16,9 +16,9 @@ from harness.commands.maelstrom_plan import FAULTS, LEVELS, maelstrom_plan
 from harness.commands.maelstrom_run import run_plan
 from harness.commands.options import Choice, Duration, json_option, store_option
 from harness.errors import UserError
-from harness.maelstrom.command_line import ProgramError, maelstrom_words
-from harness.maelstrom.setting import LATENCIES
-from harness.maelstrom.topology import TOPOLOGIES
+from harness.foreign.maelstrom.command_line import ProgramError, maelstrom_words
+from harness.foreign.maelstrom.setting import LATENCIES
+from harness.foreign.maelstrom.topology import TOPOLOGIES
 from nemesis.plan.validation import MAX_NODES
 
 WORKLOADS = (
@@ -115,7 +115,7 @@ def maelstrom_codes(ctx: click.Context, asked: bool, running: bool = False) -> I
     try:
         yield
     except (UserError, click.UsageError) as error:
-        from harness.runs.like_maelstrom import BAD_ARGUMENTS, CRASHED
+        from harness.foreign.maelstrom.like_maelstrom import BAD_ARGUMENTS, CRASHED
 
         if not asked:
             raise

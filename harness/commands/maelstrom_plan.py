@@ -7,8 +7,8 @@ from typing import Any
 from msgspec.structs import replace
 
 from harness.errors import UserError
-from harness.maelstrom.command_line import command_at, node_names
-from harness.maelstrom.setting import Setting
+from harness.foreign.maelstrom.command_line import command_at, node_names
+from harness.foreign.maelstrom.setting import Setting
 from nemesis.draws import choice, stream
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import SECOND, SHORT_BACKLOG, Cluster, Plan, SystemUsed, Workload, validate

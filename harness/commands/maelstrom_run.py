@@ -1,6 +1,6 @@
 """One run of `torture maelstrom`, with its progress, verdict and report. ``options`` are those of the command.
 
-There are two verdicts: ours, and the one that Maelstrom would give (``runs/like_maelstrom.py``). The latter is printed
+There are two verdicts: ours, and the one that Maelstrom would give (``foreign/maelstrom/like_maelstrom.py``). The latter is printed
 if they differ, and decides the exit code with --like-maelstrom.
 """
 
@@ -15,7 +15,7 @@ import psutil
 
 from harness.commands.output import emit, print_styled, print_warnings
 from harness.commands.progress import Terminal
-from harness.maelstrom.setting import MESSAGES_LOG
+from harness.foreign.maelstrom.setting import MESSAGES_LOG
 from harness.record.results import EXIT_CODES, Results, Verdict
 from harness.record.rows import RecordedRun
 from harness.runs.progress import Status
@@ -51,8 +51,8 @@ def _announce_verdict(
 ) -> int:
     """Print the verdict, and return the exit code."""
     from harness.commands.run_output import print_verdict, summary
-    from harness.runs.like_maelstrom import UNKNOWN, VALID, as_maelstrom
-    from harness.runs.maelstrom import figures_of, mistakes_of
+    from harness.foreign.maelstrom.like_maelstrom import UNKNOWN, VALID, as_maelstrom
+    from harness.foreign.maelstrom.procedure import figures_of, mistakes_of
 
     figures = figures_of(directory, results)
     mistakes = mistakes_of(directory)
@@ -127,8 +127,8 @@ class _Progress:
         self._show_logs()
 
     def _print_early_verdict(self, directory: Path) -> None:
-        from harness.checkers.blackbox.consistency import check
         from harness.checkers.case import Case
+        from harness.programs.checks.consistency import check
 
         result = check(Case(RecordedRun(directory), self._plan))
         assert result is not None, "every Maelstrom workload has a model"

@@ -257,7 +257,7 @@ def _measure(options: Options, names: list[str] | None, progress: ProgressPrinte
     from harness.devtools.kill_matrix import power
     from harness.paxos.mutation import matrix
     from harness.paxos.mutation.aim import PORTFOLIO
-    from harness.workers.pool import local_executor
+    from harness.runs.workers.pool import local_executor
 
     state = options.state
     state_file.create(state)
@@ -304,7 +304,7 @@ def _report(result: MatrixResult, options: Options) -> int:
 
 def _names(ids: str | None, mutants: Path | None) -> list[str] | None:
     """The full names of the bugs to measure, or None for all built-in bugs."""
-    from harness.time_limit import loading
+    from harness.host.time_limit import loading
     from paxos_impl.mutants.registry import load_file
 
     wanted = None

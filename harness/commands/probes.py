@@ -23,8 +23,8 @@ from pathlib import Path
 import msgspec
 
 from harness.backends.probe.abilities import abilities, why_no_virtual_time, why_not_linux
-from harness.backends.virtual.stacks.tools import TOOLS, Tool
-from harness.ipc.syscalls import memfd_create
+from harness.host.syscalls import memfd_create
+from harness.programs.virtual.stacks.tools import TOOLS, Tool
 from paxos_impl.ipc.forking import forking
 from paxos_impl.ipc.seq_queue import MAX_FRAME_BYTES, SeqQueue
 

@@ -21,7 +21,7 @@ from harness.commands.options import (
 from harness.commands.output import print_warnings
 from harness.commands.progress import Terminal
 from harness.errors import UserError
-lazy from harness.profiling.session import Request
+lazy from harness.campaigns.profiling.session import Request
 lazy from harness.record.profile import Profile
 
 SHORTEST_HOLD_NS = 1_000_000_000
@@ -117,9 +117,9 @@ def command(stored: tuple[Path, ...], names: tuple[str, ...], store: Path, as_js
 
     Poor service does not change the exit code. It is 1 if a run fails a check, and 3 if a fault has no effect.
     """
+    from harness.campaigns.profiling.earlier import inherited_options
+    from harness.campaigns.profiling.session import make_page
     from harness.commands.profile_output import print_page
-    from harness.profiling.earlier import inherited_options
-    from harness.profiling.session import make_page
     from harness.record.profile import read_profiles
     from harness.systems.loading.find import DEFAULT_SYSTEM
     from reports.wording import shown
@@ -143,8 +143,8 @@ def command(stored: tuple[Path, ...], names: tuple[str, ...], store: Path, as_js
 
 
 def _request(options: dict[str, Any], earlier: Profile | None) -> Request:
-    from harness.profiling.catalogue import selected_cells
-    from harness.profiling.session import Request
+    from harness.campaigns.profiling.catalogue import selected_cells
+    from harness.campaigns.profiling.session import Request
 
     if options["hold_ns"] < SHORTEST_HOLD_NS:
         raise UserError("--hold must be at least 1s, or too few operations are measured")

@@ -6,9 +6,9 @@ from pathlib import Path
 import click
 import msgspec
 
+from harness.campaigns.profiling.session import Page
 from harness.commands.output import emit_result, print_headline
 from harness.commands.wrapping import wrapped
-from harness.profiling.session import Page
 from harness.record.profile import VERSION, Profile, verdict_of
 from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, Verdict
 from reports.text import profile_text

@@ -18,7 +18,7 @@ from harness.systems.loading.from_plan import named_system
 from harness.text.times import planned_span
 from reports.wording import count
 lazy from harness.campaigns.tally import CampaignState
-lazy from harness.findings.finding import Finding
+lazy from harness.failures.findings.finding import Finding
 lazy from harness.runs.progress import Status
 lazy from nemesis.plan import Plan
 

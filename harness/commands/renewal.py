@@ -3,7 +3,7 @@
 from pathlib import Path
 from pkgutil import resolve_name
 
-RENEW_SUMMARY = "harness.make_torture.page:renew_summary"
+RENEW_SUMMARY = "harness.commands.make_torture.page:renew_summary"
 """It is loaded by name, because `make torture` builds on the commands."""
 
 

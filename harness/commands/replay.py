@@ -71,7 +71,7 @@ def command(path: Path, as_json: bool, **options: Any) -> int:
     For a plan file or a bundle, or with another system, the exit code is that of the verdict.
     """
     from harness.api.reproducing import replay
-    from harness.backends.virtual.inspection import Frozen
+    from harness.programs.virtual.inspection import Frozen
     from harness.record.store import find_run
 
     run = str(find_run(path)) if path.is_dir() else None

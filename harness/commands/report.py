@@ -10,8 +10,8 @@ from harness.commands.options import PATH, json_option, trust_option
 from harness.commands.output import emit_result, print_warnings
 from harness.commands.renewal import renew_summary
 from harness.errors import UserError
+from harness.host.trust import reading
 from harness.record.campaign_verdict import FINISHED
-from harness.trust import reading
 
 EXAMPLES = {
     "Write the report of the newest campaign again.": "torture report store/campaign/latest",

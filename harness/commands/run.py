@@ -122,7 +122,7 @@ load_options = option_group(
 paxos_options = option_group(deployment_option, reads_option, mutant_option)
 
 
-SUMMARY = "harness.make_torture.driver:torture_system"
+SUMMARY = "harness.commands.make_torture.driver:torture_system"
 """It runs this command and `torture simulate` as its parts."""
 SECTIONS = {
     "System": "--system --set --nodes --backend --checker",

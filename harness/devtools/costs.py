@@ -22,8 +22,8 @@ import numpy as np
 
 from harness.backends.probe.abilities import require_linux
 from harness.errors import HarnessFault
-from harness.ipc import procfs
-from harness.ipc.children import die_with_parent
+from harness.host import procfs
+from harness.host.children import die_with_parent
 from harness.paxos.backends.processes.agent_process import make_agent_process
 from harness.paxos.backends.processes.panel import PANEL_BYTES
 from harness.record.rows import CLIENT_SERIAL_BITS, AgentEvent, read_rows

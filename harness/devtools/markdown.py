@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from harness.ownership import containing, write_marked
+from harness.host.ownership import containing, write_marked
 
 _NUMBER = re.compile(r"[-–+≥ ]*(\d|$)")
 

@@ -17,7 +17,7 @@ from pathlib import Path
 import msgspec
 
 from harness.errors import UserError
-from harness.files import sync_path, write_atomically
+from harness.host.files import sync_path, write_atomically
 
 LIST = ".torture-written"
 

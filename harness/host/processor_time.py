@@ -5,7 +5,7 @@ import time
 from contextlib import suppress
 from contextvars import ContextVar
 
-from harness.ipc import procfs
+from harness.host import procfs
 
 _elsewhere_s = ContextVar("elsewhere_s", default=0.0)
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from types import FrameType
 
 from harness.errors import Interruption, UserError
-from harness.ipc import procfs
+from harness.host import procfs
 
 LONGEST_TICK_S = 1.0
 LOAD_S = 10.0

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness.errors import UserError
-from harness.files import cache_directory
+from harness.host.files import cache_directory
 
 
 class UntrustedCode(UserError):

@@ -22,8 +22,8 @@ lazy from harness.record.fault_reach import NodeEvent
 lazy from harness.record.results import CheckResult
 lazy from harness.regression.measure import Measured
 lazy from harness.runs.run import ProcedureClass
-lazy from harness.workers.pool import WORKER_BYTES
-lazy from harness.workers.transfer import code_hash
+lazy from harness.runs.workers.pool import WORKER_BYTES
+lazy from harness.runs.workers.transfer import code_hash
 lazy from nemesis.faults import Fault
 lazy from nemesis.plan import Plan, SystemUsed, clock_range, episode_validation, validation
 lazy from nemesis.plan.reproducer import Symptom

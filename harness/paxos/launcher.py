@@ -21,7 +21,7 @@ from pathlib import Path
 from harness.backends.launcher_protocol import LauncherHandle, receive_request, send_notice
 from harness.backends.link_proxy import SWITCHBOARD_ADDRESS
 from harness.errors import HarnessFault
-from harness.ipc.children import die_with_parent, print_to
+from harness.host.children import die_with_parent, print_to
 from harness.paxos.backends.processes import messages
 from harness.paxos.backends.processes.agent_process import client_log, log_path, make_agent_process
 from harness.paxos.backends.processes.messages import Exited, Failed, Notice, Setup, Spawn, Started

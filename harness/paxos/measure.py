@@ -1,10 +1,10 @@
 """Measures one run of the built-in Paxos for a stored baseline, in this process."""
 
+from harness.host.time_limit import Hang, time_limit
 from harness.paxos.gate.figures import figures_from
 from harness.paxos.meters.simulated import observe
 from harness.record.figures import NOTHING
 from harness.regression.measure import HANG_S, Measured
-from harness.time_limit import Hang, time_limit
 from nemesis.plan import Plan
 
 

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from harness.api.planning import SET_BY_PLAN, TaskMaker, refuse
 from harness.campaigns.tasks import Task
 from harness.errors import UserError
-from harness.time_limit import loading
+from harness.host.time_limit import loading
 from harness.workloads.catalogue import find_workload
 from nemesis.plan import SECOND, Cluster, Deployment, Plan, Plant, Workload, validate
 from nemesis.strategies import WITH_OWN_LOAD, generate

@@ -14,15 +14,15 @@ from msgspec.structs import replace
 
 from harness.campaigns.tasks import Task, run_alone
 from harness.errors import UserError
+from harness.failures.findings.symptoms import Failure
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.replay import Try, runner
 from harness.failures.reproducing.runner import HANG_S, Attempt, Runner, Tactics, first_of_each_rule
-from harness.findings.symptoms import Failure
+from harness.host.time_limit import Hang, time_limit
 from harness.paxos.oracles.situations import SITUATIONS
 from harness.paxos.system import make_parts
 from harness.record.results import Verdict, Violation, worst
 from harness.record.store import environment, write_environment, write_plan
-from harness.time_limit import Hang, time_limit
 from nemesis.plan import MILLISECOND, Plan
 lazy from harness.paxos.backends.simulated.simulation import SimulatedRun
 

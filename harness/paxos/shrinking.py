@@ -27,10 +27,10 @@ from harness.failures.reproducing.shrinking.moves import (
     with_fault,
     without_one_fault,
 )
+from harness.host.time_limit import Hang, time_limit
 from harness.paxos.backends.simulated.simulation import Simulation
 from harness.paxos.simulated_run import own_checks, violations_of
 from harness.paxos.step_shrinking import reduce_steps
-from harness.time_limit import Hang, time_limit
 from nemesis.draws import Draw, below, between, choice, sample, stream
 from nemesis.faults import ALL_CLIENTS, Fault
 from nemesis.plan import MILLISECOND, Plan, members

@@ -5,18 +5,18 @@ from pathlib import Path
 
 import msgspec
 
-from harness.checkers.blackbox import user_checkers
 from harness.checkers.case import SEEN, Case
 from harness.checkers.coverage import derive_verdict
 from harness.checkers.outages import service_return
+from harness.host.temporary import TemporaryDirectory
 from harness.paxos.backends.simulated.simulation import SimulatedRun, simulate
 from harness.paxos.checkers.registry import CHECKERS
+from harness.programs.checks import user_checkers
 from harness.record.results import CheckResult, Results, Violation
 from harness.record.rows import UNPLANNED, FaultEvent, RecordedRun
 from harness.record.store import add_faults, environment, write_environment, write_plan, write_rows
 from harness.runs.checking import check_run
 from harness.runs.garbage import collecting_garbage
-from harness.temporary import TemporaryDirectory
 from nemesis.plan import Plan
 
 

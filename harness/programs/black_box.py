@@ -8,12 +8,12 @@ acknowledged write is still there after the last power cut. A *verification* tes
 from typing import cast
 
 from harness.backends.contract import BlackBoxBackend
-from harness.checkers.blackbox import not_formed
-from harness.checkers.blackbox.log_agreement import has_stopped_learner
 from harness.checkers.case import Case
-from harness.clients.finale import FINALE_IS_OVER
-from harness.consistency_levels import WEAK, level_of
+from harness.checkers.consistency_levels import WEAK, level_of
 from harness.errors import UserError
+from harness.programs.checks import not_formed
+from harness.programs.checks.log_agreement import has_stopped_learner
+from harness.programs.clients.finale import FINALE_IS_OVER
 from harness.record.availability import READS
 from harness.record.rows import RecordedRun
 from harness.runs.audit import Audit
@@ -49,8 +49,8 @@ from nemesis.faults.clients import ClientHost
 from nemesis.plan import DEFAULT_MIX, MILLISECOND, SECOND, Plan, PlanError, Workload
 from nemesis.recovery.halted_nodes import NEEDS_RESTART
 from nemesis.scheduling.chained_scheduler import GRID_NS
-lazy from harness.workloads.specified.scripted import mismatches
-lazy from nemesis.strategies.storm.scheduler import StormScheduler
+lazy from harness.programs.servers.specifications.scripted import mismatches
+lazy from harness.programs.servers.storm.scheduler import StormScheduler
 
 LISTEN_NS = 10 * SECOND
 SILENCE_FACTOR = 2

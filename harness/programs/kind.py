@@ -10,9 +10,6 @@ from harness.system_kind import Options, SystemKind
 lazy from harness.api import planning
 lazy from harness.campaigns import advice
 lazy from harness.checkers import registry
-lazy from harness.checkers.blackbox import blind_clients
-lazy from harness.checkers.blackbox.demands import black_box_demands
-lazy from harness.checkers.blackbox.failovers import logged_leaders
 lazy from harness.checkers.case import Case
 lazy from harness.checkers.outages.attribution import Witness
 lazy from harness.checkers.outages.black_box import BlackBoxWitness
@@ -22,14 +19,17 @@ lazy from harness.failures.explaining import black_box
 lazy from harness.failures.explaining.explain import Progress
 lazy from harness.failures.reproducing.recorded_runner import RecordedRunner
 lazy from harness.failures.reproducing.runner import Runner
+lazy from harness.programs.black_box import BlackBoxProcedure
+lazy from harness.programs.checks import blind_clients
+lazy from harness.programs.checks.demands import black_box_demands
+lazy from harness.programs.checks.failovers import logged_leaders
 lazy from harness.record import unmasked_logs
 lazy from harness.record.explanation import Explanation
+lazy from harness.record.redaction.masking import Mask
 lazy from harness.record.results import CheckResult, FaultResult
 lazy from harness.record.scrubbing import may_change_checks
-lazy from harness.redaction.masking import Mask
 lazy from harness.regression.measure import Measured, measure_recorded
 lazy from harness.runs import run_secrets
-lazy from harness.runs.black_box import BlackBoxProcedure
 lazy from harness.runs.run import ProcedureClass
 lazy from harness.systems.launching import placement
 lazy from harness.systems.loading import from_plan

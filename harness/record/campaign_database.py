@@ -14,7 +14,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
-from harness.files import is_on_network, write_atomically
+from harness.host.files import is_on_network, write_atomically
 
 DATABASE = "campaign.sqlite"
 RESULT = "campaign.json"

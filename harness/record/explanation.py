@@ -5,7 +5,7 @@ from typing import Literal
 
 import msgspec
 
-from harness.files import write_atomically
+from harness.host.files import write_atomically
 from harness.record.results import SHRUNK_RUN
 
 FILE = "explanation.json"

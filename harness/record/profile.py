@@ -7,7 +7,7 @@ from typing import Annotated, Literal
 import msgspec
 
 from harness.errors import UserError
-from harness.files import write_atomically
+from harness.host.files import write_atomically
 from harness.record.results import Verdict, worst
 
 VERSION = 1

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import msgspec
 
-from harness.files import write_atomically
+from harness.host.files import write_atomically
 
 RECORDED_FILES = ".recorded-files"
 """The paths that the run had when it was stored, separated by NUL. Anything else in its folders is the user's."""

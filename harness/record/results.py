@@ -14,7 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.errors import UserError
-from harness.files import write_atomically
+from harness.host.files import write_atomically
 from harness.record.excuses import Excuse
 from harness.record.log_warnings import LogWarnings
 from harness.record.outage_causes import METRICS_SCHEMA

@@ -17,12 +17,12 @@ from msgspec.structs import replace
 from harness.record import assertions
 from harness.record.file_operations import FILE, read_file_operations, write_file_operations
 from harness.record.observations import DISK_AT_START
+from harness.record.redaction.masking import Mask
+from harness.record.redaction.output import evident_secrets
+from harness.record.redaction.secret_files import has_secret_name, likely_secret_files, secrets_in_files
 from harness.record.rows import FaultEvent, Operation, RowWriter, read_rows
 from harness.record.search_files import SITES
 from harness.record.unmasked_logs import has_unmasked_logs
-from harness.redaction.masking import Mask
-from harness.redaction.output import evident_secrets
-from harness.redaction.secret_files import has_secret_name, likely_secret_files, secrets_in_files
 from nemesis.triggers.file_names import NUMBER
 
 TEXT_BYTES_MAX = 64 << 20

@@ -8,12 +8,12 @@ from typing import Any
 
 import msgspec
 
-from harness.files import write_atomically
+from harness.host.files import write_atomically
 from harness.record.campaign_database import read_document
 from harness.stored.search_memory import with_run_numbers, with_tallies
 from harness.stored.strategy_names import with_todays_strategy
+from nemesis.search_memory.memory import Memory
 from nemesis.strategies.explored import Explored
-from nemesis.strategies.storm.memory import Memory
 
 SITES = "sites.json"
 SEARCH = "search.json"

@@ -15,14 +15,14 @@ from typing import Any
 import msgspec
 
 from harness.errors import UserError, writing_to
-from harness.files import write_atomically
-from harness.ownership import claim_outputs, containing, has_mark, replace_link
+from harness.host.files import write_atomically
+from harness.host.ownership import claim_outputs, containing, has_mark, replace_link
 from harness.record.campaign_database import is_campaign
 from harness.record.own_commit import own_commit
 from harness.record.profile import is_profile
+from harness.record.redaction.arguments import masked_words
 from harness.record.replacing import DERIVED_FILES, is_recorded_run
 from harness.record.rows import DECIDED_KINDS, AgentEvent, FaultEvent, Operation, RowWriter
-from harness.redaction.arguments import masked_words
 from harness.stored.backend_names import migrated_environment
 from harness.stored.plans import encode_recorded, load_plan, running_version
 from nemesis.plan import Plan

@@ -12,10 +12,10 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.errors import UserError
-from harness.files import write_atomically
+from harness.host.files import write_atomically
 from harness.record.excuses import Excuse
+from harness.record.redaction.masking import Mask
 from harness.record.results import CheckResult, Verdict, Violation
-from harness.redaction.masking import Mask
 
 FILE = "unmasked-checks.json"
 _REMARK = " (checked before secrets were masked)"

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from harness.host.temporary import TemporaryDirectory
 from harness.record.line_authors import copy_authors
-from harness.temporary import TemporaryDirectory
 
 LINK = ".unmasked"
 _PARENT = Path("/tmp")

@@ -17,15 +17,15 @@ from pathlib import Path
 from typing import IO, Any, NamedTuple
 
 from harness.errors import UserError
-from harness.own_files import file_of
+from harness.host.temporary import TemporaryDirectory
 from harness.record.own_commit import git_environment
-from harness.redaction.output import write_masked
-from harness.redaction.secret_files import likely_secret_files
+from harness.record.redaction.output import write_masked
+from harness.record.redaction.secret_files import likely_secret_files
 from harness.regression.checkout import check_out
 from harness.regression.confined_build import INSTALL_ADVICE, TRUST_VARIABLE, confined, discarded_code
 from harness.regression.repository import Commit, Repository
-from harness.temporary import TemporaryDirectory
-from harness.workers.pool import LocalExecutor, Pool
+from harness.runs.workers.pool import LocalExecutor, Pool
+from harness.systems.own_code.own_files import file_of
 from nemesis.plan import SystemUsed
 
 BUILD_LIMIT_S = 2 * 3600

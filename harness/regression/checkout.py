@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from harness.errors import UserError
+from harness.host.temporary import TemporaryDirectory
 from harness.regression.git_command import isolated_environment, records, run_git, submodule_commits
 from harness.regression.repository import Commit, Repository
-from harness.temporary import TemporaryDirectory
 
 _SETTINGS_FOR_CONTENT = (
     r"^(credential|filter|http|lfs|protocol|safe|ssh|url)\."

@@ -21,10 +21,10 @@ from msgspec.structs import replace
 from harness.campaigns.tasks import LITTLE_MEMORY
 from harness.errors import HarnessFault, UserError
 from harness.failures.reproducing.backend_choice import deterministic_backend
-from harness.ownership import claim_marked, containing, write_generated, write_marked
+from harness.host.ownership import claim_marked, containing, write_generated, write_marked
 from harness.record.figures import Figures, pooled
+from harness.record.redaction.arguments import masked_words
 from harness.record.store import new_run_directory, write_plan
-from harness.redaction.arguments import masked_words
 from harness.regression.decision import compare_virtual
 from harness.regression.known_failures import known_findings_of
 from harness.regression.measure import Measured, measure
@@ -34,9 +34,9 @@ from harness.regression.system.bench import Fit
 from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan, without_defaults
 from harness.runs.system_plan import PlanOptions, system_used
+from harness.runs.workers.pool import Pool, WorkerDied, local_executor
 from harness.stored.baselines import doubt_about_load
 from harness.system_kind import kind_for
-from harness.workers.pool import Pool, WorkerDied, local_executor
 from nemesis.plan import PLAN_VERSION, Plan, Plant
 from nemesis.strategies import generate
 

@@ -7,11 +7,11 @@ from pathlib import Path
 
 from harness.campaigns.campaign import run_campaign
 from harness.campaigns.tasks import Task
+from harness.failures.findings.finding import NEW
+from harness.failures.findings.known import read_known
 from harness.failures.reproducing.backend_choice import deterministic_backend
 from harness.failures.reproducing.runner import runner_for
-from harness.findings.finding import NEW
-from harness.findings.known import read_known
-from harness.temporary import TemporaryDirectory
+from harness.host.temporary import TemporaryDirectory
 from nemesis.plan import Plan
 
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from harness.ownership import containing
+from harness.host.ownership import containing
 from harness.regression import text
 from harness.regression.history import Entry, entries_of, tracked_findings
 from harness.regression.result import Broken, Finding, GateResult

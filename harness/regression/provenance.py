@@ -12,8 +12,8 @@ from os.path import relpath
 from pathlib import Path
 from typing import Self
 
-from harness.backends.virtual.fingerprint import file_hashes
 from harness.errors import HarnessFault, UserError
+from harness.programs.virtual.fingerprint import file_hashes
 from harness.regression import build_files
 from harness.regression.builds import Built, Place
 from harness.regression.confined_build import INSTALL_ADVICE, TRUST_VARIABLE, is_build_trusted

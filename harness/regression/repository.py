@@ -12,8 +12,8 @@ from typing import Self
 import msgspec
 
 from harness.errors import UserError
+from harness.host.temporary import TemporaryDirectory
 from harness.regression.git_command import reading_environment, records, run_git, submodule_commits
-from harness.temporary import TemporaryDirectory
 
 
 class Commit(msgspec.Struct, frozen=True):

@@ -13,7 +13,7 @@ from typing import Any
 
 import msgspec
 
-from harness.ownership import write_generated
+from harness.host.ownership import write_generated
 from harness.runs.system_plan import run_name
 from harness.system_kind import kind_for
 from nemesis.draws import between, stream

@@ -8,7 +8,7 @@ that would hide a lost write.
 from typing import cast
 
 from harness.backends.contract import BlackBoxBackend
-from harness.checkers.blackbox.read_series import EARLY_ROUND
+from harness.programs.checks.read_series import EARLY_ROUND
 from harness.record import rewrites
 from harness.runs.read_back import FINAL_READS_FACTOR, ReadBack
 from harness.runs.run import Run

@@ -3,10 +3,10 @@
 import math
 from collections import defaultdict
 
-from harness.checkers.blackbox import read_series
 from harness.checkers.case import Case
+from harness.programs.checks import read_series
 from harness.workloads.answers import comparable
-lazy from harness.checkers.blackbox.visible_changes import Pace, VisibleChanges
+lazy from harness.programs.servers.specifications.checking.visible_changes import Pace, VisibleChanges
 
 SLOWER_THAN_MEAN = 3
 SLOWER_THAN_CALM = 10

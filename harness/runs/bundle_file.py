@@ -31,10 +31,10 @@ from typing import Any
 import msgspec
 
 from harness.errors import UserError
-from harness.files import cache_directory
-from harness.own_files import is_own_file
-from harness.redaction.masking import PLACEHOLDER, stand_in
-lazy from harness.systems.containers.images.cache import obtain
+from harness.host.files import cache_directory
+from harness.record.redaction.masking import PLACEHOLDER, stand_in
+from harness.systems.own_code.own_files import is_own_file
+lazy from harness.programs.servers.containers.images.cache import obtain
 
 SUFFIX = ".bundle.zip"
 MANIFEST = "bundle.json"

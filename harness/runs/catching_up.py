@@ -7,9 +7,9 @@ from contextlib import suppress
 
 import msgspec
 
-from harness.checkers.blackbox import read_series
 from harness.checkers.case import Case
-from harness.clients.black_box import CHECK_S
+from harness.programs.checks import read_series
+from harness.programs.clients.black_box import CHECK_S
 from harness.record.rows import RecordedRun
 from harness.runs.backlog import Backlog
 from harness.runs.run import Run
@@ -18,7 +18,7 @@ from harness.systems.system import System
 from harness.workloads.answers import comparable
 from nemesis.plan import SECOND
 from nemesis.recovery.deadline import Deadline
-lazy from nemesis.strategies.storm.scheduler import StormScheduler
+lazy from harness.programs.servers.storm.scheduler import StormScheduler
 
 MAX_PERIODS = 5
 """While a backlog shrinks, the time for recovery is granted up to this often."""

@@ -14,7 +14,8 @@ from harness.backends.registry import recorded_backend
 from harness.checkers.verdict import assemble, files_in
 from harness.checkers.withholding import withheld
 from harness.errors import UserError
-from harness.ownership import NotReplaced
+from harness.host.ownership import NotReplaced
+from harness.host.trust import refusals, remember_admitted
 from harness.record.excuses import in_one_run
 from harness.record.results import (
     EXIT_CODES,
@@ -32,7 +33,6 @@ from harness.runs import early_end
 from harness.runs.disturbances import blames_full_disk
 from harness.runs.garbage import collecting_garbage
 from harness.stored.plans import load_plan
-from harness.trust import refusals, remember_admitted
 
 PICTURES_VARIABLE = "TORTURE_PICTURES"
 """If this environment variable is 0, reports have no PNG files, which take most of the time to write one."""

@@ -10,8 +10,8 @@ from contextlib import suppress
 from pathlib import Path
 
 from harness.errors import UserError
-from harness.files import cache_directory
-from harness.own_files import file_of
+from harness.host.files import cache_directory
+from harness.systems.own_code.own_files import file_of
 from nemesis.plan import SystemUsed
 
 _CLASS_HEADER = re.compile(r"^class .*", re.MULTILINE)

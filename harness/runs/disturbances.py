@@ -10,7 +10,7 @@ from pathlib import Path
 
 from harness.backends.contract import Backend, HasProcesses
 from harness.backends.exits import KILL_NOTE, fatal_signal
-from harness.files import is_disk_full
+from harness.host.files import is_disk_full
 from harness.runs.watchdog import TICK_S
 from nemesis.backend_interface import Evidence
 

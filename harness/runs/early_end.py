@@ -9,9 +9,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness.checkers.blackbox import assertions, consistency, crashes, log_agreement, stalled_majority
 from harness.checkers.case import Case
 from harness.checkers.registry import guarded
+from harness.programs.checks import assertions, consistency, crashes, log_agreement, stalled_majority
 from harness.record.results import CheckResult, Violation
 from harness.record.rows import RecordedRun
 from nemesis.plan import Plan

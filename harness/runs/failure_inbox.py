@@ -23,13 +23,13 @@ from typing import NamedTuple
 
 import msgspec
 
-from harness.files import write_atomically
-from harness.findings.symptoms import Failure, failures_in, is_same, is_similar
+from harness.failures.findings.symptoms import Failure, failures_in, is_same, is_similar
+from harness.host.files import write_atomically
+from harness.host.temporary import TemporaryDirectory
 from harness.record.archives import archived
 from harness.record.excuses import WITHHELD
 from harness.record.results import Results, Verdict
 from harness.stored.plans import load_plan
-from harness.temporary import TemporaryDirectory
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import Symptom
 

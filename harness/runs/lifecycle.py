@@ -12,9 +12,9 @@ import msgspec
 from harness.backends.contract import BackendError, BlackBoxBackend, HasDisks
 from harness.backends.output import FIRST_BYTES
 from harness.backends.startup import SetUp
-from harness.checkers.blackbox.data_elsewhere import DISK_FAULTS
-from harness.checkers.blackbox.facts import READY_NOTE
 from harness.errors import UserError
+from harness.programs.checks.data_elsewhere import DISK_FAULTS
+from harness.programs.checks.facts import READY_NOTE
 from harness.record.rows import CHANGED_FILES, NOT_TESTED, FaultEvent
 from harness.record.unstarted import NOTE as UNSTARTED
 from harness.runs.opened_files import planned_cluster

@@ -19,9 +19,8 @@ from harness.backends.isolation.network import node_address
 from harness.backends.mapped_files import names_in
 from harness.backends.python_command import ROOT
 from harness.backends.restored_files import as_restored
-from harness.backends.virtual.fingerprint import file_hashes
 from harness.errors import UserError
-from harness.own_files import file_of, is_own_file
+from harness.programs.virtual.fingerprint import file_hashes
 from harness.record.store import read_environment
 from harness.systems.launching.node_command import client_command, commands_of, make_cluster
 from harness.systems.loading.find import located
@@ -29,6 +28,7 @@ from harness.systems.loading.from_plan import named_system, system_of
 from harness.systems.loading.hooks import has_hook
 from harness.systems.loading.imported_files import imported_files, string_literals
 from harness.systems.loading.plan_code import code_of
+from harness.systems.own_code.own_files import file_of, is_own_file
 from harness.systems.system import Cluster, System
 from nemesis.plan import Plan, members
 

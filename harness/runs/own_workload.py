@@ -8,7 +8,7 @@ from harness.checkers.linearizability.own.adapter import is_bundled, is_own
 from harness.checkers.linearizability.own.mistakes import check_definition, why_vacuous
 from harness.checkers.linearizability.own.reachable_code import ReachableCode
 from harness.errors import UserError
-from harness.own_files import file_of
+from harness.systems.own_code.own_files import file_of
 from harness.workloads.workload import Workload
 from nemesis.draws import stream
 

@@ -20,7 +20,6 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.errors import UserError
-from harness.own_files import file_of, is_own_file, name_of
 from harness.runs.bundle_file import is_bundle, unpack_bundle
 from harness.runs.stored_code import announce_code
 from harness.runs.system_plan import PlanOptions, base_plan, processor_counts, system_used
@@ -28,6 +27,7 @@ from harness.runs.written_code import with_copied_code
 from harness.stored.plans import open_plan
 from harness.systems.loading.find import defines_machine, load, named
 from harness.systems.loading.from_plan import system_used as with_located_workload
+from harness.systems.own_code.own_files import file_of, is_own_file, name_of
 from harness.systems.settings import allows
 from harness.workloads.specified.loading import is_state_machine
 from nemesis.plan import SECOND, Plan, PlanError, SystemUsed, read_plan_bytes

@@ -3,7 +3,7 @@
 from collections.abc import Collection
 
 from harness.backends.contract import BlackBoxBackend
-from harness.checkers.blackbox.read_series import EARLY_ROUND, FINAL_ROUND
+from harness.programs.checks.read_series import EARLY_ROUND, FINAL_ROUND
 from harness.runs.catching_up import CatchingUp
 from harness.runs.run import Run
 from nemesis.backend_interface import Evidence

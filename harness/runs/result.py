@@ -7,11 +7,11 @@ from typing import Any
 lazy import pandas as pd
 
 from harness.errors import UserError
+from harness.host.trust import reading
 from harness.record.explanation import Explanation, find_explanation
 from harness.record.results import Results, Verdict, Violation, read_results
 from harness.record.rows import RecordedRun
 from harness.stored.plans import load_plan
-from harness.trust import reading
 from nemesis.plan import Plan
 
 

@@ -29,10 +29,10 @@ from harness.backends.probe.abilities import require_linux
 from harness.backends.registry import find_backend
 from harness.errors import Disturbed, HarnessFault, UserError, writing_to
 from harness.record.outage_causes import HOST_STALLS
+from harness.record.redaction.masking import Mask
 from harness.record.results import Results
 from harness.record.rows import FaultEvent, RowWriter
 from harness.record.store import environment, link_latest, new_run_directory, write_environment, write_plan
-from harness.redaction.masking import Mask
 from harness.runs import early_end
 from harness.runs.disturbances import NO_SPACE, Disturbances, blames_full_disk
 from harness.runs.fault_phase import FaultPhase

@@ -5,13 +5,13 @@ from pathlib import Path
 
 from harness.checkers.case import Case
 from harness.errors import UserError
+from harness.record.redaction.masking import Mask, shell_secrets
 from harness.record.results import CheckResult
 from harness.record.rows import RecordedRun
 from harness.record.scrubbing import scrub_run, secrets_in_record
 from harness.record.store import read_environment, write_environment
 from harness.record.unmasked_checks import keep_differences, note_unchecked
 from harness.record.unmasked_logs import forget_unmasked_logs
-from harness.redaction.masking import Mask, shell_secrets
 from harness.runs.opened_files import OPENED, opened_in
 from harness.stored.plans import load_plan
 from harness.system_kind import kind_for

@@ -30,8 +30,8 @@ from nemesis.plan import SECOND, Plan
 from nemesis.scheduling.chained_scheduler import ChainedScheduler
 from nemesis.scheduling.retrying_scheduler import RetryingScheduler
 from nemesis.scheduling.scheduler import Record
-from nemesis.strategies.storm.kinds import ONLY_ON_REQUEST
-from nemesis.strategies.storm.memory import Memory
+from nemesis.search_memory.kinds import ONLY_ON_REQUEST
+from nemesis.search_memory.memory import Memory
 from nemesis.suggest import did_you_mean
 from nemesis.targets.child_processes import CHILD, ChildHost, is_child
 from nemesis.tolerance.excluded_faults import ruled_out
@@ -40,8 +40,8 @@ from nemesis.triggers import ROLES, event_of, parse_trigger
 from nemesis.triggers.file_phases import split_anchor
 from nemesis.triggers.request_steps import is_request
 from nemesis.triggers.sites import BEFORE, CODE, operation_of
-lazy from nemesis.strategies.storm.offer import Offer
-lazy from nemesis.strategies.storm.scheduler import StormScheduler
+lazy from harness.programs.servers.storm.offer import Offer
+lazy from harness.programs.servers.storm.scheduler import StormScheduler
 
 WITHIN_NEEDS_VIRTUAL_TIME = (
     "only virtual time can disturb the messages between the processes of one node; use torture simulate --system"

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Self
 
-from harness.ipc import procfs
+from harness.host import procfs
 from harness.record.outage_causes import MIN_STALL_NS
 
 TICK_NS = 20_000_000

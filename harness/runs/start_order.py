@@ -13,8 +13,8 @@ from typing import Protocol
 from harness.backends.client_processes import Helper, pending_reports
 from harness.backends.contract import BackendError, BlackBoxBackend
 from harness.backends.startup import SetUp
-from harness.clients.health import HEALTHY, run_health_checks
 from harness.errors import UserError
+from harness.programs.clients.health import HEALTHY, run_health_checks
 from harness.runs.run import Run
 from harness.systems.launching.container import containers
 from harness.systems.launching.placement import first_to_start, image_of, service_of

@@ -8,12 +8,12 @@ from typing import Any
 
 import msgspec
 
-from harness.own_files import file_of, is_own_file
+from harness.host.trust import admit, admit_file, remember_admitted
 from harness.systems.loading.find import admit_system
 from harness.systems.loading.from_plan import named_system, system_used
 from harness.systems.loading.plan_code import faults_and_checkers
 from harness.systems.loading.user_code import admit_code
-from harness.trust import admit, admit_file, remember_admitted
+from harness.systems.own_code.own_files import file_of, is_own_file
 from nemesis.plan import Plan
 
 

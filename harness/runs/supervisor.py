@@ -14,9 +14,9 @@ from typing import Protocol, runtime_checkable
 from msgspec.structs import replace
 
 from harness.backends.contract import BlackBoxBackend
-from harness.checkers.blackbox.excused_exits import START_NS
-from harness.checkers.blackbox.exposure import AFFECTS_ONLY_CLIENTS
-from harness.checkers.blackbox.facts import EXIT_CAUSE, FIRST_BOOT, KEPT_DOWN_BY, node_of, starts
+from harness.programs.checks.excused_exits import START_NS
+from harness.programs.checks.exposure import AFFECTS_ONLY_CLIENTS
+from harness.programs.checks.facts import EXIT_CAUSE, FIRST_BOOT, KEPT_DOWN_BY, node_of, starts
 from harness.record.rows import FaultEvent
 from harness.systems.launching.placement import service_of
 from harness.systems.launching.restart_policy import forbidding_policy, restart_delay_ns

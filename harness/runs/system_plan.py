@@ -13,7 +13,6 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.errors import UserError
-from harness.own_files import is_own_file
 from harness.runs.opened_files import planned_cluster
 from harness.system_kind import kind_declared_by, kind_for
 from harness.systems.launching.container import image_digests
@@ -21,6 +20,7 @@ from harness.systems.loading import from_plan
 from harness.systems.loading.declared import must_have_quorums, quorums_of
 from harness.systems.loading.find import load, must_have_packages, named, parse_settings
 from harness.systems.loading.hooks import default_nodes, default_workload, node_roles, other_sizes, trusted_names
+from harness.systems.own_code.own_files import is_own_file
 from harness.systems.planned_load import PlannedLoad
 from harness.systems.settings import drawn_settings
 from harness.systems.system import System, offers, set_planned_load
@@ -37,8 +37,8 @@ from nemesis.strategies.loads import varied_load
 from nemesis.strategies.torture import TIMING
 from nemesis.tolerance import storage_promises
 from nemesis.tolerance.excluded_faults import ruled_out
-lazy from harness.workloads.specified.examples import Examples, examples_for
-lazy from harness.workloads.specified.keys import PROVABLE_UNANSWERED, keys_retire
+lazy from harness.programs.servers.specifications.examples import Examples, examples_for
+lazy from harness.programs.servers.specifications.keys import PROVABLE_UNANSWERED, keys_retire
 
 DEFAULT_STRATEGY = "storm"
 RATE = 200.0

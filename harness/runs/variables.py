@@ -12,7 +12,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
-from harness.redaction.masking import SHELL_VARIABLE, must_be_withheld
+from harness.record.redaction.masking import SHELL_VARIABLE, must_be_withheld
 from harness.runs.opened_files import is_users_file, opened_in
 from harness.systems.loading.secret_values import secrets_of, variables_used
 from nemesis.plan import Plan

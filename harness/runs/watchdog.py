@@ -24,7 +24,7 @@ from typing import Any, Self
 
 from harness.backends.contract import Backend
 from harness.errors import Interruption
-from harness.own_code.calls import has_time_limit
+from harness.systems.own_code.calls import has_time_limit
 
 STALL_S = 10.0
 """A run that makes no progress for this long has stalled."""

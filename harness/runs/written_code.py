@@ -6,8 +6,8 @@ from typing import Any
 import msgspec
 
 from harness.errors import UserError
-from harness.own_files import is_own_file
 from harness.systems.loading.user_code import stored_checker, stored_fault
+from harness.systems.own_code.own_files import is_own_file
 from nemesis.faults.custom import CUSTOM, NO_CODE
 
 

@@ -5,8 +5,8 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from nemesis.strategies.storm.memory import Memory, Tally
-lazy from nemesis.strategies.storm.effects import completion
+from nemesis.search_memory.memory import Memory, Tally
+lazy from harness.programs.servers.storm.effects import completion
 
 
 def with_run_numbers(progress: list[Any]) -> list[Any]:

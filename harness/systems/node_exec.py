@@ -19,7 +19,7 @@ from typing import NamedTuple
 import msgspec
 
 from harness.errors import UserError
-from harness.ipc.syscalls import memfd_create
+from harness.host.syscalls import memfd_create
 
 OUTPUT_BYTES_MAX = 16 << 20
 CHUNK_BYTES = 1 << 20

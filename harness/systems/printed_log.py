@@ -1,6 +1,6 @@
 """The members with which a system file describes the replicated log that its nodes print.
 
-They apply once ``learned`` is set, in a ``System`` as in a ``Consensus``. ``harness/consensus/`` acts on them.
+They apply once ``learned`` is set, in a ``System`` as in a ``Consensus``. ``harness/programs/consensus/`` acts on them.
 """
 
 from typing import ClassVar

@@ -9,9 +9,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from harness import consistency_levels
+from harness.checkers import consistency_levels
 from harness.errors import UserError
-from harness.own_files import file_of, is_own_file, name_of
+from harness.systems.own_code.own_files import file_of, is_own_file, name_of
 from harness.workloads import extras
 from harness.workloads.bank import Bank
 from harness.workloads.counter import Counting, SignedCounting, StaleCounting
@@ -31,8 +31,8 @@ from harness.workloads.watch import CoalescedWatches, Watches
 from harness.workloads.workload import MODEL_ATTRIBUTE, Workload, is_specified_class
 from harness.workloads.write_only import WriteOnly
 from nemesis.suggest import did_you_mean
-lazy from harness.workloads.specified.description import Description
-lazy from harness.workloads.specified.workload import SpecifiedWorkload
+lazy from harness.programs.servers.specifications.description import Description
+lazy from harness.programs.servers.specifications.workload import SpecifiedWorkload
 
 WORKLOADS: dict[str, type[Workload]] = {
     workload.name: workload

@@ -1,7 +1,7 @@
 """What the default load adds to its registers if the client has the methods: deletes, open watches and a held lease.
 
 ``register@+delete,+watch`` names a workload with extras. Deletes act on the registers. The others are *side loads*:
-each has its own key, clients and model (``harness/clients/side_loads.py``).
+each has its own key, clients and model (``harness/programs/clients/side_loads.py``).
 
 While a node lags, the watched key changes more often. In runs with watches, the search makes a running follower install
 a snapshot. In runs with leases, it freezes the leader for longer than a lease lasts.

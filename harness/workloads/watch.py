@@ -3,7 +3,7 @@
 Each client resumes a key from the last version that it received, at whichever node it then uses. Some watches begin at
 an earlier version instead, so that they meet restored and compacted history.
 
-One key never retires. Each node has a watcher that follows only this key (``harness/clients/streams.py``).
+One key never retires. Each node has a watcher that follows only this key (``harness/programs/clients/streams.py``).
 """
 
 from bisect import insort

@@ -21,7 +21,7 @@ from typing import Any, ClassVar, TypeIs
 import msgspec
 
 from nemesis.draws import weighted
-lazy from harness.workloads.specified.workload import SpecifiedWorkload
+lazy from harness.programs.servers.specifications.workload import SpecifiedWorkload
 
 MODEL_ATTRIBUTE = ".model"
 """A model that a workload holds as a class or an object is named ``FILE.py:Workload.model``."""

@@ -5,7 +5,7 @@ succeeds. A failed removal may even take effect after a prompt undo, which then 
 only if the system has passed a verification in between.
 
 If the system does not declare its removals, some are assumed. That only postpones a node's verification until the undo:
-a run that ends before it cannot pass (``harness/checkers/blackbox/undeclared_removals.py``).
+a run that ends before it cannot pass (``harness/programs/checks/undeclared_removals.py``).
 """
 
 import re

@@ -4,8 +4,8 @@ import math
 from collections.abc import Sequence
 
 from nemesis.draws import Draw, choice
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.tuning import BRIEF, EVENLY, FLASH, Span
+from nemesis.search_memory import tuning
+from nemesis.search_memory.tuning import BRIEF, EVENLY, FLASH, Span
 
 MICROSECOND = 1000
 

@@ -9,8 +9,8 @@ import re
 from collections import Counter
 from collections.abc import Callable, Mapping
 
-from nemesis.strategies.storm.dice import clamp
-from nemesis.strategies.storm.memory import Hits, Memory
+from nemesis.search_memory.dice import clamp
+from nemesis.search_memory.memory import Hits, Memory
 from nemesis.triggers.disk_risks import risk_of
 from nemesis.triggers.sites import CODE, FILE, LOG, PREFIXES
 

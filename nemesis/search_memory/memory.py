@@ -10,9 +10,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from nemesis.strategies.storm.parts import class_of
-from nemesis.strategies.storm.table.counts import Table
-from nemesis.strategies.storm.tuning import MOST_SITES, TIMES_KEPT
+from nemesis.search_memory.parts import class_of
+from nemesis.search_memory.table.counts import Table
+from nemesis.search_memory.tuning import MOST_SITES, TIMES_KEPT
 from nemesis.triggers.disk_risks import risk_of
 from nemesis.triggers.sites import CODE
 

@@ -7,7 +7,7 @@ If a stimulus takes a minority of the nodes down, another lasting outage would l
 from dataclasses import KW_ONLY, dataclass
 from enum import StrEnum
 
-from nemesis.strategies.storm.kinds import CRASHES, DESTRUCTIVE, ERRORS, OUTAGES, STALL, WITHHOLD
+from nemesis.search_memory.kinds import CRASHES, DESTRUCTIVE, ERRORS, OUTAGES, STALL, WITHHOLD
 
 
 class Trait(StrEnum):

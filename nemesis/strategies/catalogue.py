@@ -1,7 +1,8 @@
 """The strategies that need no knowledge of a protocol or its timing."""
 
 from nemesis.strategy import Strategy
-lazy from nemesis.strategies import crash_at_each_write, fixed_scenarios, lost_disks, rolling_upgrade, storm
+lazy from harness.programs.servers import storm
+lazy from nemesis.strategies import crash_at_each_write, fixed_scenarios, lost_disks, rolling_upgrade
 
 FOR_ANY_SYSTEM = (
     Strategy(

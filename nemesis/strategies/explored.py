@@ -88,7 +88,7 @@ class Progress(msgspec.Struct):
 class Explored(msgspec.Struct):
     progress: Progress = msgspec.field(default_factory=Progress)
     states: set[int] = set()
-    """The checksum of each; see ``consensus/states.py``."""
+    """The checksum of each; see ``harness/programs/consensus/strategy/states.py``."""
 
     def add(
         self, faults: Sequence[Fault], states: Mapping[str, int], situations: Mapping[str, int], calls: int = 0

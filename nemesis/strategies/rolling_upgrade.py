@@ -2,9 +2,9 @@
 
 from msgspec.structs import replace
 
+from harness.programs.servers import storm
 from harness.system_kind import kind_for
 from nemesis.plan import Plan, Storm
-from nemesis.strategies import storm
 from nemesis.strategies.frame import Frame
 
 

@@ -12,7 +12,7 @@ import re
 from collections.abc import Sequence
 from typing import NamedTuple, Protocol, runtime_checkable
 
-from harness.ipc import procfs
+from harness.host import procfs
 from nemesis.backend_interface import Evidence, Parameter
 
 CHILD = "child:"

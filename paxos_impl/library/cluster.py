@@ -22,34 +22,34 @@ from typing import Self
 from paxos_impl.errors import NodeFailed, SetupError
 from paxos_impl.ipc.forking import forking
 from paxos_impl.ipc.seq_queue import SeqQueue
-from paxos_impl.process.admin.console import LocalConsole
-from paxos_impl.process.admin.desk import operated
-from paxos_impl.process.admin.link import QueueLink
-from paxos_impl.process.admin.status import Status
-from paxos_impl.process.agent_process import AgentProcess
-from paxos_impl.process.agent_reports import AgentReports, ReportingMonitor
-from paxos_impl.process.clients.blocking import Client
-from paxos_impl.process.clients.pool import TIMEOUT_S
-from paxos_impl.process.descriptors import Descriptor, drop_descriptors, open_descriptors, shared_descriptors
-from paxos_impl.process.entrance import CLOSED, Entrance, check_open
-from paxos_impl.process.founding import check_cluster_directory, record_cluster
-from paxos_impl.process.identity import (
+from paxos_impl.library.admin.console import LocalConsole
+from paxos_impl.library.admin.desk import operated
+from paxos_impl.library.admin.link import QueueLink
+from paxos_impl.library.admin.status import Status
+from paxos_impl.library.agent_reports import AgentReports, ReportingMonitor
+from paxos_impl.library.clients.blocking import Client
+from paxos_impl.library.clients.pool import TIMEOUT_S
+from paxos_impl.library.descriptors import Descriptor, drop_descriptors, open_descriptors, shared_descriptors
+from paxos_impl.library.founding import check_cluster_directory, record_cluster
+from paxos_impl.library.identity import (
     LOCAL_CLUSTER,
     DirectoryLock,
     make_directory,
     open_identity,
     read_identity,
 )
-from paxos_impl.process.local_directories import begin_incarnations
+from paxos_impl.library.local_directories import begin_incarnations
+from paxos_impl.library.safety.parts import make_parts
+from paxos_impl.library.safety.replay import check_directory
+from paxos_impl.process.agent_process import AgentProcess
+from paxos_impl.process.entrance import CLOSED, Entrance, check_open
 from paxos_impl.process.mailbox import Mailbox
 from paxos_impl.process.monitor import Monitor
 from paxos_impl.process.router import Router
-from paxos_impl.process.safety.parts import make_parts
-from paxos_impl.process.safety.replay import check_directory
 from paxos_impl.runtime.config import Config
 from paxos_impl.settings import Settings, make_configs
 from paxos_impl.state_machine import StateMachine
-lazy from paxos_impl.process.clients.asynchronous import AsyncClient
+lazy from paxos_impl.library.clients.asynchronous import AsyncClient
 
 _POLL_S = 0.05
 _STOP_S = 5.0

@@ -26,9 +26,9 @@ from pathlib import Path
 import msgspec
 
 from paxos_impl.errors import SetupError
-from paxos_impl.process.home import draft_of, library_home
-from paxos_impl.process.identity import FILE_NAME, read_identity
-lazy from paxos_impl.process.tcp.addresses import Address  # a Cluster uses this module, but nothing of TCP
+from paxos_impl.library.home import draft_of, library_home
+from paxos_impl.library.identity import FILE_NAME, read_identity
+lazy from paxos_impl.library.tcp.addresses import Address  # a Cluster uses this module, but nothing of TCP
 
 _REMEDIES = (
     "If this node has run before, start it with its directory, or add --rejoin if that is lost. "

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from paxos_impl.process.identity import make_directory, sync_directory
+from paxos_impl.library.identity import make_directory, sync_directory
 
 HOME_VARIABLE = "PAXOS_HOME"
 

@@ -14,7 +14,7 @@ from pathlib import Path
 import msgspec
 
 from paxos_impl.errors import SetupError
-from paxos_impl.process.descriptors import once_released
+from paxos_impl.library.descriptors import once_released
 from paxos_impl.storage.marker import FIRST_MARKER
 
 FILE_NAME = ".identity"

@@ -7,7 +7,7 @@ from itertools import permutations
 from pathlib import Path
 
 from paxos_impl.errors import SetupError
-from paxos_impl.process.identity import (
+from paxos_impl.library.identity import (
     LOCAL_CLUSTER,
     Identity,
     are_strangers,

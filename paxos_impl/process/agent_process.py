@@ -17,7 +17,7 @@ from paxos_impl.process.mailbox import Mailbox
 from paxos_impl.process.monitor import Monitor
 from paxos_impl.process.network import Network, QueueNetwork
 from paxos_impl.runtime.config import Config
-lazy from paxos_impl.process.safety.watchdog import watching_commands
+lazy from paxos_impl.library.safety.watchdog import watching_commands
 
 _YOUNG_OBJECTS = 5000
 _NEVER = 2**31 - 1

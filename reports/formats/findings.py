@@ -7,8 +7,8 @@ from textwrap import indent
 from typing import Protocol
 
 from harness.checkers.anomalies.causes import without_faults
-from harness.files import write_atomically
-from harness.findings.finding import FIXED, NEW, NOT_CONFIRMED, NOT_SHRUNK, Finding, moved_to
+from harness.failures.findings.finding import FIXED, NEW, NOT_CONFIRMED, NOT_SHRUNK, Finding, moved_to
+from harness.host.files import write_atomically
 from harness.record.explanation import Explanation
 from harness.record.log_warnings import LogWarnings
 from reports.figures.palette import VERDICT_SIGNS, VERDICT_WORDS

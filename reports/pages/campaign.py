@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from harness.findings.finding import Finding, moved_to
+from harness.failures.findings.finding import Finding, moved_to
 from harness.record.campaign_database import RESULT, ROWS, is_running, read_document
 from harness.record.campaign_verdict import FINISHED, KILLED, RUNNING, campaign_sentence, campaign_verdict
 from harness.record.excuses import Excuse

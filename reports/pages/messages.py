@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
-from harness.files import write_atomically
+from harness.host.files import write_atomically
 from harness.record.agent_events import agent_events
 from harness.record.results import Results
 from harness.record.rows import NO_NODE, RecordedRun

@@ -5,7 +5,7 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
-from harness.files import write_atomically
+from harness.host.files import write_atomically
 from harness.record.profile import CellRun, Profile, verdict_of
 from reports.figures.profile_plot import profile_png
 from reports.pages.templating import link_to_index, render, write_page

@@ -34,9 +34,9 @@ from reports.pages.sections.outages import outages
 from reports.pages.sections.tables import coverage, environment_rows, fault_rows, file_rows
 from reports.pages.sections.timeline import sample, timeline_data
 from reports.pages.templating import link_to_index, render
-from reports.paxos.agreement import log_grids, slots
 from reports.paxos.diagram import diagram
 from reports.paxos.leaders import leaders
+from reports.paxos.slot_grid import log_grids, slots
 from reports.statistics import censored_quantile, nearest_rank
 from reports.text.caveats import NO_REQUESTS, caveats_of
 from reports.text.explanation import unfolded

@@ -19,8 +19,8 @@ from urllib.parse import quote
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markupsafe import Markup, escape
 
-from harness.files import cache_directory, write_atomically
-from harness.ownership import Mark, NotReplaced, containing, write_marked
+from harness.host.files import cache_directory, write_atomically
+from harness.host.ownership import Mark, NotReplaced, containing, write_marked
 from harness.record.store import INDEX, store_of
 from harness.text.lists import joined
 from harness.text.program import runnable

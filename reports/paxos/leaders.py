@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from harness.record.rows import Ballot
 from reports.model import RunModel, takes_down
-from reports.paxos.agreement import GUTTER, WIDTH
+from reports.paxos.slot_grid import GUTTER, WIDTH
 from reports.wording import ballot_name
 
 MAX_LEADERSHIPS = 300

@@ -14,8 +14,8 @@ import numpy as np
 import numpy.typing as npt
 
 from harness.checkers.agreed_log import learned_slots
-from harness.checkers.blackbox.logged_values import claims, has_value, logged_values, with_role
-from harness.checkers.learned_values import LearnedValues
+from harness.checkers.agreement import LearnedValues
+from harness.programs.checks.logged_values import claims, has_value, logged_values, with_role
 from harness.record.rows import Command
 from harness.system_kind import kind_for_stored
 from harness.systems.loading.declared import ROLES_NOTE

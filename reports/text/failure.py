@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from harness.checkers.anomalies.causes import FAULT_NOTE, without_faults
-from harness.findings.symptoms import is_consequence
+from harness.failures.findings.symptoms import is_consequence
 from harness.record.explanation import Explanation, read_explanation
 from harness.record.results import (
     SHRINK_FACTS,

@@ -6,7 +6,7 @@ import pytest
 
 from benchmarks import synthetic_runs
 from benchmarks.coordinator import measure
-from harness.findings import grouping
+from harness.failures.findings import grouping
 
 
 @pytest.mark.slow

@@ -156,7 +156,7 @@ def test_ablation_replaces_only_names_that_exist(mechanism):
 def test_ablated_copy_is_what_a_process_imports(tmp_path, monkeypatch):
     monkeypatch.setattr("benchmarks.search.ablations.SOURCE", ["nemesis"])  # the other packages are not changed
     tree = copy_without(ROOT, ABLATIONS, tmp_path)
-    code = "from nemesis.strategies.storm.scheduler import ONLY_ON_REQUEST as off, compose; print(*sorted(off))"
+    code = "from harness.programs.servers.storm.scheduler import ONLY_ON_REQUEST as off, compose; print(*sorted(off))"
     environment = os.environ | {"PYTHONPATH": f"{tree}:{ROOT}"}
     output = subprocess.check_output([sys.executable, "-P", "-c", code], cwd=ROOT, env=environment, text=True)
     assert {"surge", "withhold"} < set(output.split())

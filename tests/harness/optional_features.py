@@ -3,37 +3,37 @@
 from pathlib import Path
 
 OPTIONAL = {
-    "storms": ("nemesis/strategies/storm/", "nemesis/strategies/rolling_upgrade.py"),
-    "crash images": ("harness/campaigns/crash_images/", "harness/runs/crash_images/"),
+    "storms": ("harness/programs/servers/storm/", "nemesis/strategies/rolling_upgrade.py"),
+    "crash images": ("harness/programs/servers/crash_images/scheduling/", "harness/programs/servers/crash_images/"),
     "specifications": (
-        "harness/workloads/specified/",
-        "harness/checkers/linearizability/specified/",
-        "harness/checkers/blackbox/specified_durability.py",
-        "harness/checkers/blackbox/visible_changes.py",
-        "harness/clients/script.py",
-        "harness/failures/reproducing/shrinking/scripting/",
-        "harness/runs/preflight/",
+        "harness/programs/servers/specifications/",
+        "harness/programs/servers/specifications/checking/",
+        "harness/programs/servers/specifications/checking/specified_durability.py",
+        "harness/programs/servers/specifications/checking/visible_changes.py",
+        "harness/programs/servers/specifications/scripting/script.py",
+        "harness/programs/servers/specifications/scripting/",
+        "harness/programs/servers/specifications/preflight/",
     ),
     "containers": (
-        "harness/systems/containers/",
-        "harness/systems/from_compose/",
-        "harness/failures/bundles/image_archive.py",
+        "harness/programs/servers/containers/",
+        "harness/programs/servers/containers/from_compose/",
+        "harness/programs/servers/containers/image_archive.py",
     ),
-    "applications": ("harness/backends/virtual/requests/",),
+    "applications": ("harness/programs/servers/applications/",),
     "bundled systems": (
         "harness/systems/bundled/",
-        "harness/consensus/checkers/paxos_package.py",
+        "harness/programs/consensus/checkers/paxos_package.py",
         "harness/examples/etcd_watch.py",
     ),
-    "foreign histories": ("harness/checkers/histories/",),
+    "foreign histories": ("harness/foreign/histories/",),
     "Maelstrom": (
-        "harness/maelstrom/",
-        "harness/backends/maelstrom/",
-        "harness/checkers/blackbox/protocol.py",
+        "harness/foreign/maelstrom/",
+        "harness/foreign/maelstrom/backend/",
+        "harness/foreign/maelstrom/protocol.py",
         "harness/commands/maelstrom",
-        "harness/runs/like_maelstrom.py",
-        "harness/runs/maelstrom.py",
-        "harness/runs/nested.py",
+        "harness/foreign/maelstrom/like_maelstrom.py",
+        "harness/foreign/maelstrom/procedure.py",
+        "harness/foreign/maelstrom/nested.py",
     ),
     "library": (
         "paxos_impl/__main__.py",
@@ -47,13 +47,13 @@ OPTIONAL = {
 
 _CORE_FILES_BY_FOLDER = {
     # What every campaign stores: the search's memory and its table.
-    "nemesis/strategies/storm": "dice forgetting kinds memory parts tuning",
-    "nemesis/strategies/storm/table": "cells counts first_pass situations summary",
+    "harness/programs/servers/storm": "dice forgetting kinds memory parts tuning",
+    "harness/programs/servers/storm/table": "cells counts first_pass situations summary",
     # What a user declares, and how a record holds it.
-    "harness/workloads/specified": "calls declarations loading timers values",
+    "harness/programs/servers/specifications": "calls declarations loading timers values",
     # The root file system of a node, and the variables of any system file.
-    "harness/systems/containers/images": "accounts paths root signals",
-    "harness/systems/containers/compose": "env_file interpolation literal_secrets text_file variables words",
+    "harness/programs/servers/containers/images": "accounts paths root signals",
+    "harness/programs/servers/containers/compose": "env_file interpolation literal_secrets text_file variables words",
 }
 CORE_FILES = {f"{folder}/{name}.py" for folder, names in _CORE_FILES_BY_FOLDER.items() for name in names.split()}
 """These belong to the core, although they lie in the folder of a feature."""
@@ -61,7 +61,7 @@ _THEIR_PACKAGES = {f"{folder}/__init__.py" for file in CORE_FILES for folder in 
 
 KINDS = {
     "built-in Paxos": ("harness/paxos/", "paxos_impl/"),
-    "consensus": ("harness/consensus/", "nemesis/strategies/consensus/", "harness/examples/own_paxos/"),
+    "consensus": ("harness/programs/consensus/", "harness/programs/consensus/strategy/", "harness/examples/own_paxos/"),
 }
 SHARED_BY_PAXOS = ("paxos_impl/ipc/", "paxos_impl/defaults.py")
 """Every backend uses these queues and timeouts."""
@@ -71,7 +71,7 @@ KNOW_EVERY_KIND = (
     # These use the library as a user does.
     "harness/examples/job_queue.py",
     "harness/systems/bundled/paxos_server.py",
-    "harness/workloads/specified/machines.py",
+    "harness/programs/servers/specifications/machines.py",
 )
 REGISTRIES = (
     "harness/system_kind.py",
@@ -84,8 +84,8 @@ REGISTRIES = (
 )
 """They name code anywhere in the product, by ``lazy import``."""
 MUTUAL_TYPES = (
-    "harness/backends/virtual/kernel/machine.py",
-    "harness/backends/virtual/kernel/tracee.py",
+    "harness/programs/virtual/kernel/machine.py",
+    "harness/programs/virtual/kernel/tracee.py",
     "harness/checkers/linearizability/sequential.py",
     "harness/workloads/workload.py",
 )

@@ -1,4 +1,4 @@
-"""Nothing goes around ``harness/ownership.py``: each other call that changes a file has a reviewed reason."""
+"""Nothing goes around ``harness/host/ownership.py``: each other call that changes a file has a reviewed reason."""
 
 import ast
 import tomllib
@@ -61,7 +61,7 @@ def changing_calls():
 
 @pytest.mark.slow
 def test_every_call_that_changes_a_file_has_a_reason():
-    """Use ``harness/ownership.py``. If the call cannot reach a user's file, count it under its reason instead."""
+    """Use ``harness/host/ownership.py``. If the call cannot reach a user's file, count it under its reason instead."""
     reviewed = Counter()
     whole = []
     for places in REASONS.values():

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.cli import main
+from harness.commands.cli import main
 from harness.commands.gate_output import REPORTS
-from harness.ownership import LIST, NotReplaced, write_generated
+from harness.host.ownership import LIST, NotReplaced, write_generated
 from harness.record.own_commit import PACKAGE_ROOT
 from harness.record.store import link_latest
 from harness.regression.gate import write_plans

@@ -8,8 +8,8 @@ from xml.etree import ElementTree
 import pytest
 
 from harness.api import running
+from harness.api.pytest_fixture import PASSES_TO_FORGET
 from harness.paxos.simulated_run import write_simulated_run
-from harness.pytest_fixture import PASSES_TO_FORGET
 from harness.runs.result import RunResult
 from nemesis.plan import MILLISECOND, Plan, Plant
 

@@ -7,10 +7,10 @@ import pytest
 
 from tests.harness.import_graph import ROOT, all_imports, import_statements, sources, text_of
 
-VIRTUAL = "harness.backends.virtual"
-MAX_MODULES_AT_TOP = {"nemesis": 15, "reports": 15, "harness/consensus": 15, "harness/systems": 20}
+VIRTUAL = "harness.programs.virtual"
+MAX_MODULES_AT_TOP = {"nemesis": 15, "reports": 15, "harness/programs/consensus": 15, "harness/systems": 20}
 LOADED_BY_SHORT_NAME = {
-    "harness.commands": "harness/cli.py",
+    "harness.commands": "harness/commands/cli.py",
     "harness.systems.bundled": "harness/systems/loading/find.py",
     "harness.devtools.known_bugs.releases.signs": "harness/devtools/known_bugs/releases/bugs/*.toml",
     "harness.paxos.meters": "harness/paxos/gate/revision.py",

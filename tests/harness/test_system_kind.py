@@ -11,11 +11,11 @@ import pytest
 from msgspec import to_builtins
 
 from harness.backends.probe.abilities import why_no_boxes
-from harness.consensus.kind import CONSENSUS, CONSENSUS_WITH_CLIENTS
-from harness.maelstrom.kind import MAELSTROM
+from harness.foreign.maelstrom.kind import MAELSTROM
 from harness.paxos.kind import BUILT_IN_PAXOS
+from harness.programs.consensus.kind import CONSENSUS, CONSENSUS_WITH_CLIENTS
+from harness.programs.kind import ANY_PROGRAM
 from harness.system_kind import SystemKind, kind_for, kind_for_stored
-from harness.systems.kind import ANY_PROGRAM
 from nemesis.plan import Cluster, Plan, SystemUsed
 from tests.harness.import_graph import ROOT, path_of, sources, text_of
 from tests.harness.optional_features import REGISTRIES, kind_of
@@ -86,7 +86,7 @@ def is_only_a_name(module: str) -> bool:
 def test_finding_a_kind_imports_none_of_its_code() -> None:
     code = "import sys, harness.system_kind as kinds; kinds.core_kinds(); print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
-    assert "harness.consensus.kind" in loaded
+    assert "harness.programs.consensus.kind" in loaded
     assert [module for module in loaded if module in sources() and not is_only_a_name(module)] == []
 
 
@@ -125,6 +125,6 @@ def test_running_a_users_system_loads_nothing_of_the_built_in_paxos(tmp_path: Pa
     assert done.returncode == 0, done.stdout
     printed = done.stderr + "".join(path.read_text() for path in (tmp_path / "latest" / "logs").glob("*.log"))
     loaded = {line.rpartition("|")[2].strip() for line in printed.splitlines() if "import time:" in line}
-    assert {"reports.pages.run_page", "harness.backends.boxes.switch", "harness.clients.final_reads"} <= loaded
+    assert {"reports.pages.run_page", "harness.programs.boxes.switch", "harness.programs.clients.final_reads"} <= loaded
     of_paxos = [module for module in loaded & sources().keys() if kind_of(path_of(module)) == "built-in Paxos"]
     assert [module for module in of_paxos if not is_only_a_name(module)] == []

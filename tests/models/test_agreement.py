@@ -8,12 +8,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.checkers.blackbox import log_agreement
-from harness.checkers.learned_values import LearnedValues
-from harness.consensus.checkers import agreement, validity
+from harness.checkers.agreement import LearnedValues
+from harness.programs.checks import log_agreement
+from harness.programs.consensus.checkers import learned_lines as agreement
+from harness.programs.consensus.checkers import validity
 from harness.record.results import Verdict
-from tests.harness.checkers.blackbox.recordings import Run
-from tests.harness.consensus.checkers.test_checks import Record
+from tests.harness.programs.checks.recordings import Run
+from tests.harness.programs.consensus.checkers.test_checks import Record
 from tests.models.scripts import examples
 
 NODES = ("n1", "n2", "n3")

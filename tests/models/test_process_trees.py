@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.ipc.procfs import GONE
+from harness.host.procfs import GONE
 from nemesis.processes import ProcessFaults, Tree
 from tests.models.scripts import examples, play, scripts, step
 from tests.processes import is_alive, wait_for_end, wait_until

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import psutil
 import pytest
 
-from harness.ipc.procfs import GONE
+from harness.host.procfs import GONE
 from nemesis import processes
 from nemesis.backend_interface import NotSupported
 from nemesis.processes import ProcessFaults, Tree, Victim

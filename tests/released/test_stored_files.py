@@ -39,7 +39,7 @@ import pytest
 
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.backends.registry import BACKENDS
-from harness.cli import main
+from harness.commands.cli import main
 from harness.record.results import read_results
 from harness.stored.plans import REMOVED_FIELDS, load_plan
 from nemesis.plan import encode_plan

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from tests.harness.checkers.blackbox.recordings import NODES, Run, ns
+from tests.harness.programs.checks.recordings import NODES, Run, ns
 
 SYSTEM = r"agreement = {'entry': r'applied (?P<key>\d+): (?P<value>.*)'}; log_events = {'elected': 'became leader'}"
 

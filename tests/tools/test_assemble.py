@@ -9,8 +9,8 @@ import pytest
 if (sys.platform, platform.machine()) != ("linux", "x86_64") or not (shutil.which("as") and shutil.which("ld")):
     pytest.skip("needs binutils for x86-64", allow_module_level=True)
 
-from harness.backends.virtual.kernel import injected_code
-from harness.backends.virtual.runtimes import java_agent
+from harness.programs.virtual.kernel import injected_code
+from harness.programs.virtual.runtimes import java_agent
 from tools.assemble import build_injected_code, build_java_agent, code_of
 
 

@@ -21,8 +21,8 @@ from click.testing import CliRunner
 
 import harness
 import paxos_impl
-from harness import cli
 from harness.api.options import Options
+from harness.commands import cli
 from harness.systems.loading.find import load
 from nemesis.plan import SystemUsed
 

@@ -11,18 +11,18 @@ from harness.campaigns.tally import CampaignResult
 from harness.checkers.recording import InjectedFault, Op, Recording
 from harness.devtools.markdown import markdown_table
 from harness.failures.bundles.writing import Bundle
+from harness.failures.findings.finding import Finding
 from harness.failures.reproducing.replay import ReplayResult
 from harness.failures.reproducing.retest import PlanRetest, RetestResult
 from harness.failures.reproducing.shrinking.result import ShrinkResult
-from harness.findings.finding import Finding
 from harness.record.explanation import Explanation
 from harness.record.log_lines import LogLine
 from harness.runs.result import RunResult
-from harness.systems.containers.compose.variables import Variables
 from harness.systems.image import Image
 from harness.systems.printed_log import PrintedLog
 from harness.systems.service import Service
 from harness.systems.system import Node, System
+from harness.systems.variables.variables import Variables
 from tools.documents.docstrings import field_descriptions
 
 CLASSES = {

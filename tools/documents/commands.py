@@ -2,7 +2,7 @@
 
 import click
 
-from harness.cli import COMMANDS, torture
+from harness.commands.cli import COMMANDS, torture
 from harness.devtools.markdown import markdown_table
 
 _INTRO = """# Commands

@@ -10,8 +10,8 @@ from typing import Any
 
 import msgspec
 
-from harness.checkers.histories.registry import FORMATS
 from harness.devtools.markdown import markdown_table
+from harness.foreign.histories.registry import FORMATS
 from harness.record.excuses import RULES, Rule
 from harness.workloads.catalogue import WORKLOADS
 from nemesis.faults import KINDS, TARGETS

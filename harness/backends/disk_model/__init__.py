@@ -14,6 +14,6 @@
 
 A sync gives the guarantees of ext4 and xfs (see ``volume.py``).
 
-`pytest -m slow tests/harness/backends/boxes/disk` cuts the power of etcd, PostgreSQL, Redis and SQLite. With their
+`pytest -m slow tests/harness/programs/boxes/disk` cuts the power of etcd, PostgreSQL, Redis and SQLite. With their
 durable settings, they keep every acknowledged write.
 """

@@ -17,8 +17,8 @@ from harness.backends.isolation import private_files
 from harness.backends.isolation.namespaces import mount, set_read_only
 from harness.backends.isolation.private_files import bind, overlay, pinned
 from harness.record import assertions
-from harness.systems.containers.images.paths import copy_entry, resolve_in
-from harness.systems.containers.images.root import Root
+from harness.systems.root_files.paths import copy_entry, resolve_in
+from harness.systems.root_files.root import Root
 
 ASSERTIONS = Path("/run/torture", assertions.FOLDER)
 """Where a node sees the run's folder of assertions."""

@@ -8,8 +8,8 @@ from contextlib import suppress
 import psutil
 
 from harness.backends.observers.watch import Check, Watch
-from harness.ipc import procfs
-from harness.ipc.procfs import GONE
+from harness.host import procfs
+from harness.host.procfs import GONE
 from nemesis.backend_interface import Evidence
 from nemesis.faults import KINDS, Trait, has_trait
 from nemesis.faults.evidence import CONTRADICTED, NOT_OBSERVED, OVERSHADOWED_BY

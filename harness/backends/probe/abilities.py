@@ -12,7 +12,7 @@ from harness.backends.contract import CannotRun
 from harness.backends.probe import advice
 from harness.backends.probe.advice import problem
 from harness.backends.python_command import python
-from harness.backends.virtual.kernel import x86_64
+from harness.programs.virtual.kernel import x86_64
 
 PROBE_S = 20.0
 OLDEST_VIRTUAL_KERNEL = (5, 19)

@@ -12,16 +12,16 @@ from pathlib import Path
 
 import msgspec
 
-from harness.backends.boxes.disk.mount import mount as mount_disk
-from harness.backends.boxes.sync_calls import intercept_syncs
 from harness.backends.isolation.namespaces import Mount, Space, mount, unmount, unshare, unshare_all
 from harness.backends.isolation.network import make_box, make_hub, node_address
 from harness.backends.isolation.private_files import boot_id, make_private, mount_scratch
 from harness.backends.probe import advice
 from harness.backends.probe.abilities import Abilities, platform_limit
 from harness.backends.probe.advice import FUSE, TUN, problem
-from harness.backends.virtual.kernel import x86_64
-from harness.temporary import TemporaryDirectory
+from harness.host.temporary import TemporaryDirectory
+from harness.programs.boxes.disk.mount import mount as mount_disk
+from harness.programs.boxes.sync_calls import intercept_syncs
+from harness.programs.virtual.kernel import x86_64
 from paxos_impl.ipc.forking import forking
 
 _libc = ctypes.CDLL(None, use_errno=True)

@@ -4,12 +4,12 @@ import shutil
 from pathlib import Path
 from typing import NamedTuple
 
+from harness.campaigns.profiling.plans import WARM_UP_NS
+from harness.campaigns.profiling.service import Due
 from harness.checkers.case import Case
 from harness.checkers.latencies import due_latencies_ns
 from harness.checkers.recorded import evidence
 from harness.checkers.recorded.fault_results import facts_of
-from harness.profiling.plans import WARM_UP_NS
-from harness.profiling.service import Due
 from harness.record.periods import split, total_ns
 from harness.record.profile import Impact, Outcome
 from harness.record.quantiles import quantile

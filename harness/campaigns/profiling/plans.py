@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from harness.backends.registry import find_backend
-from harness.profiling.catalogue import ALL, ALL_AND_KILL, ANY_NODE, FAULTS, FOLLOWER, LEADER
+from harness.campaigns.profiling.catalogue import ALL, ALL_AND_KILL, ANY_NODE, FAULTS, FOLLOWER, LEADER
 from harness.record.profile import HEALTHY, Cell
 from harness.system_kind import kind_for
 from nemesis.faults import KINDS, Fault

@@ -13,20 +13,20 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from harness.api.listener import Listener, Work
+from harness.campaigns.profiling.catalogue import ALL, ANY_NODE, ONE_NODE
+from harness.campaigns.profiling.cell_run import Job, Observed, run_cell
+from harness.campaigns.profiling.earlier import DEFAULT_WORKLOAD
+from harness.campaigns.profiling.plans import cell_plan, why_unavailable
+from harness.campaigns.profiling.service import service_of
 from harness.errors import HarnessFault, UserError
-from harness.profiling.catalogue import ALL, ANY_NODE, ONE_NODE
-from harness.profiling.cell_run import Job, Observed, run_cell
-from harness.profiling.earlier import DEFAULT_WORKLOAD
-from harness.profiling.plans import cell_plan, why_unavailable
-from harness.profiling.service import service_of
 from harness.record.profile import HEALTHY, Cell, CellRun, Profile, Service, Setup
-from harness.redaction.arguments import masked_words
+from harness.record.redaction.arguments import masked_words
 from harness.runs.checking import move_run, render
+from harness.runs.workers.interrupt import deferred_interrupts
+from harness.runs.workers.pool import Pool, WorkerDied, local_executor
 from harness.systems.loading.from_plan import named_system
 from harness.text.lists import joined
 from harness.text.times import span
-from harness.workers.interrupt import deferred_interrupts
-from harness.workers.pool import Pool, WorkerDied, local_executor
 from nemesis.plan import DEFAULT_MIX, SECOND, Plan, encode_plan
 from reports.text.profile_text import cell_name, strength_text
 from reports.wording import share

@@ -9,14 +9,14 @@ from msgspec.structs import replace
 
 from harness.api.listener import Listener
 from harness.api.running import default_jobs
+from harness.campaigns.profiling.profiler import Profiler, Subject
+from harness.campaigns.profiling.subjects import make_subjects
 from harness.errors import UserError
 from harness.failures.reproducing.runner import runner_for
-from harness.profiling.profiler import Profiler, Subject
-from harness.profiling.subjects import make_subjects
 from harness.record.profile import HEALTHY, Cell, Profile, write_profiles
 from harness.record.store import link_latest, new_run_directory
 from harness.runs.checking import index_store
-from harness.workers.interrupt import deferred_interrupts, interruptible
+from harness.runs.workers.interrupt import deferred_interrupts, interruptible
 from reports.wording import count
 
 

@@ -8,9 +8,9 @@ from msgspec.structs import replace
 from harness.api.options import normalized
 from harness.api.planning import steady_plan
 from harness.backends.registry import backends_for
+from harness.campaigns.profiling.profiler import Subject, system_text
 from harness.errors import UserError
 from harness.failures.reproducing.backend_choice import deterministic_backend, named_backend
-from harness.profiling.profiler import Subject, system_text
 from harness.system_kind import kind_for
 from harness.systems.loading.find import parse_settings
 from nemesis.plan import Plan

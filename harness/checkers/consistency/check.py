@@ -25,13 +25,13 @@ from msgspec.structs import replace
 from harness.checkers.consistency.register_orders import OutOfSteps, RegisterOrders
 from harness.checkers.consistency.registers import RegisterHistory
 from harness.checkers.consistency.sets import SetHistory
+from harness.checkers.consistency_levels import EVENTUAL, MODELS, READ_AFTER_WRITE, SEQUENTIAL, SESSION, WEAKER
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, by_key
 from harness.checkers.linearizability.models import CasRegister, Model, SetModel
 from harness.checkers.linearizability.models.invariant import RuleViolation
 from harness.checkers.linearizability.own.adapter import Adapter
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.search import search
-from harness.consistency_levels import EVENTUAL, MODELS, READ_AFTER_WRITE, SEQUENTIAL, SESSION, WEAKER
 from harness.workloads.answers import comparable
 
 NAME = "consistency"

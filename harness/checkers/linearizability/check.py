@@ -12,6 +12,7 @@ from typing import Any, Literal
 from msgspec.structs import replace
 
 from harness.checkers.consistency.check import check_consistency
+from harness.checkers.consistency_levels import WEAK
 from harness.checkers.linearizability import explain
 from harness.checkers.linearizability.containers import AppendList, SetModel
 from harness.checkers.linearizability.encode import Encoded, encode, observed_value
@@ -25,7 +26,6 @@ from harness.checkers.linearizability.search import DEFAULT_CONFIGURATIONS, DEFA
 from harness.checkers.linearizability.sequential import Model
 from harness.checkers.linearizability.zones import Zones, check_columns
 from harness.checkers.transactions.check import check_level
-from harness.consistency_levels import WEAK
 from harness.errors import UserError
 
 Engine = Literal["auto", "zones", "search"]

@@ -5,7 +5,7 @@ from typing import Any, NoReturn
 
 import msgspec
 
-from harness import consistency_levels
+from harness.checkers import consistency_levels
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.containers import Counter
 from harness.checkers.linearizability.history import UNKNOWN, History, Op
@@ -15,13 +15,13 @@ from harness.checkers.linearizability.models.locks import fence
 from harness.checkers.linearizability.models.semaphore import permits
 from harness.checkers.linearizability.registers import is_transaction
 from harness.checkers.linearizability.result import Result
-from harness.introspection import signature
-from harness.own_files import is_own_file, load_class
+from harness.systems.own_code.introspection import signature
+from harness.systems.own_code.own_files import is_own_file, load_class
 from harness.workloads.specified.calls import SPECIFICATION_ATTRIBUTE
 from harness.workloads.specified.loading import load_description
 from harness.workloads.workload import MODEL_ATTRIBUTE, Workload
 from nemesis.suggest import did_you_mean
-lazy from harness.checkers.linearizability.specified.model import SpecifiedModel
+lazy from harness.programs.servers.specifications.checking.model import SpecifiedModel
 
 GivenModel = str | type[Model] | Model
 ANY = "any"

@@ -3,11 +3,11 @@
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from typing import Any, ClassVar, TypeIs
 
+from harness.checkers.consistency_levels import LINEARIZABLE
 from harness.checkers.linearizability.history import History, Op, show_value
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.shapes import Shape
-from harness.consistency_levels import LINEARIZABLE
-lazy from harness.checkers.linearizability.specified.model import SpecifiedModel
+lazy from harness.programs.servers.specifications.checking.model import SpecifiedModel
 
 State = Hashable
 RECORDED = "recorded"

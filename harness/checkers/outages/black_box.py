@@ -8,10 +8,10 @@ from bisect import bisect_right
 from collections.abc import Iterator
 from itertools import accumulate
 
-from harness.checkers.blackbox.facts import notes, restarts
-from harness.checkers.blackbox.failovers import logged_leaders
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
+from harness.programs.checks.facts import notes, restarts
+from harness.programs.checks.failovers import logged_leaders
 from harness.record.fault_reach import Obstacle
 from harness.record.majority import ConditionsOverTime
 from harness.record.outage_causes import Cause

@@ -10,12 +10,12 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox.blind_clients import why_unmeasured
-from harness.checkers.blackbox.facts import note
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.coverage import all_of
 from harness.checkers.outages.attribution import attribute
+from harness.programs.checks.blind_clients import why_unmeasured
+from harness.programs.checks.facts import note
 from harness.record.availability import Availability
 from harness.record.fault_reach import NodeEvent
 from harness.record.majority import RELEVANT_EVENTS, without_majority

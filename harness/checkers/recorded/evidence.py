@@ -17,12 +17,12 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from harness.checkers.blackbox import data_elsewhere, undeclared_removals
-from harness.checkers.blackbox.facts import trusted
 from harness.checkers.case import Case
 from harness.checkers.recorded.fault_results import Facts, facts_of
 from harness.checkers.recorded.missed_targets import MissedTargets, is_generated
 from harness.checkers.recording import Recording
+from harness.programs.checks import data_elsewhere, undeclared_removals
+from harness.programs.checks.facts import trusted
 from harness.record.excuses import Excuse, in_one_run, voiding
 from harness.record.results import CheckResult, Coverage, FaultResult, Verdict
 from harness.record.rows import UNPLANNED

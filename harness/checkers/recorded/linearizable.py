@@ -16,7 +16,6 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox.facts import note
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.consistency.check import weaker_levels
@@ -38,9 +37,10 @@ from harness.checkers.recorded.guarded import Guarded
 from harness.checkers.recording import Recording
 from harness.checkers.withholding import withheld
 from harness.errors import UserError
-from harness.own_files import is_own_file
+from harness.programs.checks.facts import note
 from harness.record.excuses import Excuse, in_one_run
 from harness.record.results import RANK, CheckResult, Coverage
+from harness.systems.own_code.own_files import is_own_file
 from harness.workloads.guarded import GUARDED, group_of
 from harness.workloads.multi_op import ModelOperation, as_operation
 

@@ -6,8 +6,8 @@ The scheduler records when it knew no leader. That its leader was out of date sh
 from functools import cached_property
 from typing import NamedTuple
 
-from harness.checkers.blackbox.facts import declared, notes
 from harness.checkers.case import Case
+from harness.programs.checks.facts import declared, notes
 from harness.record.results import FaultResult
 from harness.system_kind import kind_for
 from nemesis.faults import KINDS, Fault, ignores_target

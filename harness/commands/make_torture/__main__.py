@@ -2,7 +2,7 @@
 
 import click
 
-from harness.cli import run_and_exit
+from harness.commands.cli import run_and_exit
 
 
 @click.command()
@@ -11,10 +11,10 @@ from harness.cli import run_and_exit
 def command(seed: int | None, words: tuple[str, ...]) -> int:
     """Test the built-in Paxos in four ways. The arguments are the options of each part; see the Makefile."""
     # Imported here, so that Ctrl-C or a syntax error during the import gets the right exit code.
-    from harness.make_torture.driver import make_torture
+    from harness.commands.make_torture.driver import make_torture
 
     return make_torture(seed, words)
 
 
 if __name__ == "__main__":
-    run_and_exit(command, "python -m harness.make_torture")
+    run_and_exit(command, "python -m harness.commands.make_torture")

@@ -13,26 +13,33 @@ from pathlib import Path
 import click
 
 from harness.api.explaining import explain_late_findings
-from harness.cli import error_message, exit_code_for
 from harness.commands import run, simulate
+from harness.commands.cli import error_message, exit_code_for
 from harness.commands.display import DISPLAY
+from harness.commands.make_torture.leader_costs import leader_costs
+from harness.commands.make_torture.outcome import (
+    ERROR,
+    FAILED,
+    Outcome,
+    outcome_of_campaign,
+    outcome_of_run,
+    worst_exit_code,
+)
+from harness.commands.make_torture.page import PAGE, remove_summary, write_summary
+from harness.commands.make_torture.parts import Part, configured_parts
+from harness.commands.make_torture.progress import PartProgress
+from harness.commands.make_torture.screen import COLUMNS, brief, result_screen
+from harness.commands.make_torture.system_parts import as_words, given_options, system_parts
 from harness.commands.output import emit, print_styled
 from harness.commands.wrapping import terminal_columns
-from harness.make_torture.leader_costs import leader_costs
-from harness.make_torture.outcome import ERROR, FAILED, Outcome, outcome_of_campaign, outcome_of_run, worst_exit_code
-from harness.make_torture.page import PAGE, remove_summary, write_summary
-from harness.make_torture.parts import Part, configured_parts
-from harness.make_torture.progress import PartProgress
-from harness.make_torture.screen import COLUMNS, brief, result_screen
-from harness.make_torture.system_parts import as_words, given_options, system_parts
-from harness.ownership import NotReplaced
+from harness.host.ownership import NotReplaced
+from harness.record.redaction.output import write_masked
 from harness.record.results import EXIT_INTERRUPTED
-from harness.redaction.output import write_masked
 from harness.runs.checking import index_store
 from harness.runs.result import RunResult
+from harness.runs.workers.interrupt import INTERRUPTS, deferred_interrupts
 from harness.systems.loading import find
 from harness.text.program import program
-from harness.workers.interrupt import INTERRUPTS, deferred_interrupts
 lazy from harness.campaigns.tally import CampaignResult
 
 SEEDS = 1_000_000

@@ -6,8 +6,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from harness.findings.finding import kept_for
-from harness.make_torture.leader_costs import Cost, Miss
+from harness.commands.make_torture.leader_costs import Cost, Miss
+from harness.failures.findings.finding import kept_for
 from harness.record.explanation import read_explanation, run_to_explain
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, EXIT_USAGE, Verdict, leading_violation
@@ -134,7 +134,7 @@ def outcome_of_run(title: str, run: RunResult) -> Outcome:
 
 def outcome_of_campaign(title: str, campaign: CampaignResult) -> Outcome:
     from harness.checkers.anomalies.causes import without_faults
-    from harness.findings.finding import NEW
+    from harness.failures.findings.finding import NEW
     from reports.text.caveats import caveats_of
 
     outcome = Outcome(

@@ -11,10 +11,10 @@ from typing import NamedTuple
 
 import msgspec
 
-from harness.make_torture.leader_costs import AFTERMATH_NS
-from harness.make_torture.outcome import Outcome, add_evidence, agreement_in_words, leading_outcome
-from harness.make_torture.screen import STATUSES, brief, headline
-from harness.ownership import NotReplaced, claim_marked, containing, remove_marked, write_marked
+from harness.commands.make_torture.leader_costs import AFTERMATH_NS
+from harness.commands.make_torture.outcome import Outcome, add_evidence, agreement_in_words, leading_outcome
+from harness.commands.make_torture.screen import STATUSES, brief, headline
+from harness.host.ownership import NotReplaced, claim_marked, containing, remove_marked, write_marked
 from harness.record.results import EXIT_CODES
 from harness.record.store import INDEX, store_of
 from harness.runs.checking import index_store

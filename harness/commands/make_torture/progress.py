@@ -8,10 +8,10 @@ lazy from rich.console import RenderableType
 
 from harness.commands.control_characters import one_line
 from harness.commands.display import View, can_redraw
+from harness.commands.make_torture.outcome import FAILED, Outcome
+from harness.commands.make_torture.parts import Part
+from harness.commands.make_torture.screen import STATUSES, TITLE_COLUMNS, brief
 from harness.commands.progress import Terminal
-from harness.make_torture.outcome import FAILED, Outcome
-from harness.make_torture.parts import Part
-from harness.make_torture.screen import STATUSES, TITLE_COLUMNS, brief
 
 
 @dataclass(frozen=True)

@@ -12,10 +12,10 @@ from itertools import chain
 from pathlib import Path
 from typing import NamedTuple
 
+from harness.commands.make_torture.leader_costs import LEADER_FAULTS, Cost, Miss
+from harness.commands.make_torture.outcome import ERROR, FAILED, INCONCLUSIVE, PASSED, Outcome, leading_outcome
 from harness.commands.output import MARKS, MAX_SENTENCE
 from harness.commands.wrapping import wrapped_to
-from harness.make_torture.leader_costs import LEADER_FAULTS, Cost, Miss
-from harness.make_torture.outcome import ERROR, FAILED, INCONCLUSIVE, PASSED, Outcome, leading_outcome
 from harness.record.outage_causes import LABELS
 from harness.record.results import EXIT_INTERRUPTED, EXIT_USAGE
 from harness.text.planted_bug import with_planted_bug

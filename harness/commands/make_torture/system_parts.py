@@ -5,9 +5,9 @@ from collections.abc import Container
 import click
 from click.core import ParameterSource
 
+from harness.commands.make_torture.parts import Part
 from harness.commands.options import Duration
 from harness.errors import UserError
-from harness.make_torture.parts import Part
 
 Options = dict[str, list[str]]
 """An option -> its value, or several if it was repeated."""

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from statistics import geometric_mean
 
-from harness.ownership import containing
+from harness.host.ownership import containing
 from harness.paxos.mutation.override_calls import sentence
 from harness.paxos.mutation.state import bare
 from harness.paxos.mutation.summary import MatrixRow

@@ -5,7 +5,7 @@ from pathlib import Path
 import msgspec
 
 from harness.errors import UserError
-from harness.ownership import decoding_as, write_marked
+from harness.host.ownership import decoding_as, write_marked
 from harness.paxos.mutation.summary import MatrixResult, MatrixRow
 from harness.paxos.mutation.trial import short_code
 from harness.record.own_commit import own_version

@@ -23,7 +23,7 @@ from harness.devtools.known_bugs.state import Smallest, State, Trial
 from harness.devtools.known_bugs.trial import OutOfTime, find_smallest, installed_version, run_trial
 from harness.errors import HarnessFault, UserError
 from harness.record.state_file import append
-from harness.workers.pool import Pool, WorkerDied, local_executor
+from harness.runs.workers.pool import Pool, WorkerDied, local_executor
 from reports.wording import count
 
 GATE_CONTROL_S = 15

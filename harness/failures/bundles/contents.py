@@ -7,9 +7,9 @@ from pathlib import Path
 
 from harness.errors import UserError
 from harness.failures.bundles.references import absolute
-from harness.redaction.credentials import credentials_in, is_plain_word, unused_name
-from harness.redaction.masking import PLACEHOLDER, Mask, stand_in
-from harness.redaction.secret_files import (
+from harness.record.redaction.credentials import credentials_in, is_plain_word, unused_name
+from harness.record.redaction.masking import PLACEHOLDER, Mask, stand_in
+from harness.record.redaction.secret_files import (
     CONFIGURATION_SUFFIXES,
     READ_BYTES,
     certain_secrets_in,
@@ -19,7 +19,7 @@ from harness.redaction.secret_files import (
     start_of,
 )
 from harness.runs.bundle_file import ENTRIES_MAX
-from harness.systems.containers.compose.variables import Usage
+from harness.systems.variables.variables import Usage
 
 FILE_BYTES_MAX = 256 << 20
 SKIPPED_DIRECTORIES = (".git", "__pycache__")

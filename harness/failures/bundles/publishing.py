@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from harness.errors import UserError, writing_to
 from harness.failures.bundles.trial import CannotTry, Failure
 from harness.failures.bundles.writing import Bundle, BundleWriter
-from harness.ownership import move_to_marked
+from harness.host.ownership import move_to_marked
 from harness.runs.bundle_file import has_manifest
 
 ROUNDS_MAX = 5

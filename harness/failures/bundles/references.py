@@ -9,17 +9,17 @@ import re
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from harness.files import is_shared_directory
-from harness.own_files import file_of, is_own_file
+from harness.host.files import is_shared_directory
 from harness.runs.opened_files import command_words
 from harness.systems.loading.find import folder_of, load, located
 from harness.systems.loading.from_plan import named_system, system_of
 from harness.systems.loading.hooks import images_of, services_of
 from harness.systems.loading.imported_files import imported_files
 from harness.systems.loading.plan_code import code_of, is_installed
+from harness.systems.own_code.own_files import file_of, is_own_file
 from harness.systems.system import System
 from nemesis.plan import Plan, SystemUsed
-lazy from harness.systems.containers.images.cache import local_image
+lazy from harness.programs.servers.containers.images.cache import local_image
 
 
 def absolute(path: Path) -> Path:

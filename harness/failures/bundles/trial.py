@@ -16,7 +16,7 @@ from harness.backends.probe.abilities import why_no_boxes, why_no_virtual_time
 from harness.backends.python_command import ROOT, python
 from harness.errors import HarnessFault
 from harness.failures.bundles.trial_process import Outcome, Request, client_outcomes
-from harness.files import cache_directory
+from harness.host.files import cache_directory
 from harness.runs.bundle_file import FILES
 
 TIMEOUT_S = 600

@@ -12,7 +12,6 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.backends.registry import recorded_backend
-from harness.backends.virtual.fingerprint import file_hashes
 from harness.errors import UserError, writing_to
 from harness.failures.bundles.contents import HAS_SECRET, MAY_HOLD_SECRETS, Contents
 from harness.failures.bundles.description import describe, installed_version
@@ -26,27 +25,28 @@ from harness.failures.bundles.references import (
     referenced_files,
 )
 from harness.failures.bundles.trial import Sender, Trial
-from harness.files import is_shared_directory
+from harness.host.files import is_shared_directory
+from harness.programs.virtual.fingerprint import file_hashes
 from harness.record.explanation import FILE as EXPLANATION
 from harness.record.explanation import Explanation, find_explanation
+from harness.record.redaction.credentials import private_keys_in
+from harness.record.redaction.masking import PLACEHOLDER, Mask, must_be_withheld
 from harness.record.results import SHRUNK_PLAN, read_results
 from harness.record.store import read_environment
-from harness.redaction.credentials import private_keys_in
-from harness.redaction.masking import PLACEHOLDER, Mask, must_be_withheld
 from harness.runs.bundle_file import FILES, MANIFEST, PLANS, VERSION, Manifest
 from harness.runs.opened_files import opened_in
 from harness.runs.run_secrets import secrets_of_run
 from harness.runs.variables import HIDDEN, VARIABLES
 from harness.stored.plans import encode_copy, load_plan
 from harness.system_kind import kind_for
-from harness.systems.containers.compose.variables import BUNDLED_VALUES, Usage
 from harness.systems.loading.find import folder_of, load
 from harness.systems.loading.from_plan import named_system
 from harness.systems.loading.plan_code import code_of, faults_and_checkers, folders_of_pickle
 from harness.systems.loading.secret_values import setting_secrets, variables_used
+from harness.systems.variables.variables import BUNDLED_VALUES, Usage
 from nemesis.plan import Plan, SystemUsed
 from nemesis.user_code import UserCode
-lazy from harness.failures.bundles.image_archive import image_archive
+lazy from harness.programs.servers.containers.image_archive import image_archive
 
 
 class Bundle(msgspec.Struct, frozen=True):

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.backends.virtual.stacks.python import INSTALLED_LIBRARY
+from harness.programs.virtual.stacks.python import INSTALLED_LIBRARY
 from harness.record.explanation import Event, Frame
 
 

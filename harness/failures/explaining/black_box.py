@@ -54,6 +54,7 @@ from harness.failures.explaining.walk import walk
 from harness.failures.reproducing.backend_choice import deterministic_backend
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.replay import changed_programs
+from harness.host.temporary import TemporaryDirectory
 from harness.record.explanation import Explanation
 from harness.record.observations import DISK_AT_START, read_observations
 from harness.record.replacing import add_to_record
@@ -62,12 +63,11 @@ from harness.record.store import read_environment
 from harness.system_kind import kind_for
 from harness.systems.loading.from_plan import named_system, system_of
 from harness.systems.loading.hooks import node_roles, trusted_names
-from harness.temporary import TemporaryDirectory
 from harness.text.lists import joined
 from nemesis.faults import Trait, has_trait
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import Symptom
-lazy from harness.checkers.linearizability.specified.diagnosis.swallowed import without_doubt_about_result
+lazy from harness.programs.servers.specifications.checking.diagnosis.swallowed import without_doubt_about_result
 
 USUAL_LINES = 20
 """An explanation is longer than usual only if the failure depends on each of its lines directly."""

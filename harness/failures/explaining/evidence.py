@@ -22,7 +22,7 @@ from harness.record.observations import (
     SyncEnd,
     Waits,
 )
-from harness.redaction.masking import Mask
+from harness.record.redaction.masking import Mask
 
 MAX_RECENT = 200_000
 """Only this many of the last messages and file calls are kept, besides those that concern a followed value."""

@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 
 from harness.record.explanation import Explanation, write_explanation
-from harness.redaction.masking import Mask
+from harness.record.redaction.masking import Mask
 from harness.runs.run_secrets import secrets_of_run
 from harness.system_kind import kind_for
 from nemesis.plan import Plan

@@ -10,7 +10,7 @@ from harness.failures.explaining.clues import LIKELY, POSSIBLE, STRONG, WEAK
 from harness.failures.explaining.decoding.kinds import shape
 from harness.failures.explaining.quoting import log_text
 from harness.failures.explaining.subject import Subject
-from harness.findings.error_lines import error_at
+from harness.failures.findings.error_lines import error_at
 from harness.record.log_lines import LogLine
 from harness.record.pattern_search import first_match
 from nemesis.plan import SECOND

@@ -13,7 +13,7 @@ from harness.failures.explaining.decoding.kinds import kind_of_bytes, kind_of_va
 from harness.failures.explaining.decoding.rendering import escaped, render, without_padding
 from harness.failures.explaining.evidence import CLIENTS, Evidence
 from harness.record.observations import FileCall, Message
-from harness.redaction.masking import PLACEHOLDER
+from harness.record.redaction.masking import PLACEHOLDER
 
 QUOTED_CHARACTERS = 180
 QUOTED_BYTES = 48

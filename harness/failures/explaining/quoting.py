@@ -4,7 +4,7 @@ import json
 import re
 from contextlib import suppress
 
-from harness.abridging import abridged
+from harness.text.abridging import abridged
 
 LOG_CHARACTERS = 190
 LOG_ENDING_CHARACTERS = 70

@@ -9,22 +9,22 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.backends.virtual.inspection import Frozen, Inspection, inspecting
-from harness.backends.virtual.kernel.call_log import are_equal_until, count_equal_calls
-from harness.backends.virtual.stacks.stack import Stacks
 from harness.checkers.case import Case
 from harness.checkers.recording import Op, Recording
 from harness.errors import Disturbed, HarnessFault, UserError
 from harness.failures.explaining.subject import Subject
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.shrinking.excerpt import start_ns
+from harness.programs.virtual.inspection import Frozen, Inspection, inspecting
+from harness.programs.virtual.kernel.call_log import are_equal_until, count_equal_calls
+from harness.programs.virtual.stacks.stack import Stacks
 from harness.record.observations import Watch
 from harness.record.results import Verdict
 from harness.record.rows import UNPLANNED, RecordedRun
 from harness.record.store import read_environment
 from harness.runs.disturbances import blames_full_disk
 from harness.runs.execute import execute
-from harness.workers.deadline import seconds_left
+from harness.runs.workers.deadline import seconds_left
 from nemesis.plan import MILLISECOND, SECOND, Plan, PlanError, validate
 
 MAX_REPLAYS = 5

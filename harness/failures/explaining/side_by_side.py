@@ -8,9 +8,6 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox import eventually
-from harness.checkers.blackbox.facts import note
-from harness.checkers.blackbox.last_words import ROUNDING_NS
 from harness.checkers.case import Case
 from harness.checkers.recording import Op
 from harness.failures.explaining.clues import CERTAIN, Clue
@@ -18,6 +15,9 @@ from harness.failures.explaining.jobs import Jobs
 from harness.failures.explaining.quoting import log_text
 from harness.failures.explaining.struck_requests import Standstill, Strike, find_standstill, strikes_in
 from harness.failures.explaining.subject import Subject
+from harness.programs.checks import eventually
+from harness.programs.checks.facts import note
+from harness.programs.checks.last_words import ROUNDING_NS
 from harness.record.availability import READS
 from harness.record.explanation import Event
 from harness.record.observations import Message, ServiceRequest, read_observations

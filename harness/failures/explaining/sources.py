@@ -5,13 +5,13 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path, PurePosixPath
 
-from harness.backends.virtual.stacks.stack import Call, Stack, own_frames
-from harness.own_files import file_of
+from harness.programs.virtual.stacks.stack import Call, Stack, own_frames
 from harness.record.explanation import Event, Source
-from harness.redaction.masking import Mask
+from harness.record.redaction.masking import Mask
 from harness.systems.loading.find import located
 from harness.systems.loading.from_plan import system_used
 from harness.systems.loading.secret_values import secrets_of
+from harness.systems.own_code.own_files import file_of
 from nemesis.plan import Plan
 
 AROUND_LINES = 5

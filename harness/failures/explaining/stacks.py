@@ -11,8 +11,6 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.backends.virtual.runtimes.record import JVM
-from harness.backends.virtual.stacks.stack import Stack
 from harness.errors import HarnessFault, UserError
 from harness.failures.explaining.clues import Clue
 from harness.failures.explaining.evidence import CLIENTS, Evidence
@@ -20,6 +18,8 @@ from harness.failures.explaining.payloads import Payloads
 from harness.failures.explaining.replayer import MAX_REPLAYS, Replayer
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.subject import Subject
+from harness.programs.virtual.runtimes.record import JVM
+from harness.programs.virtual.stacks.stack import Stack
 from harness.record.explanation import Frame
 from harness.record.observations import Message
 from harness.record.store import read_environment

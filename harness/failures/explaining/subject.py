@@ -8,12 +8,12 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from harness.checkers.anomalies.mistake_kinds import Kind
-from harness.checkers.blackbox.facts import declared
 from harness.checkers.case import Case
 from harness.checkers.recording import Op, Recording
 from harness.failures.explaining.differences import Difference, differences_in
 from harness.failures.explaining.digests import Digests, digests_until
-from harness.findings.symptoms import CRASH, OUTAGE, failures_in, is_similar
+from harness.failures.findings.symptoms import CRASH, OUTAGE, failures_in, is_similar
+from harness.programs.checks.facts import declared
 from harness.record.observations import Message, Moment, Watch
 from harness.record.results import (
     DIAGNOSIS,

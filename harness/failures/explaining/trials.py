@@ -9,7 +9,6 @@ from contextlib import suppress
 import msgspec
 from msgspec.structs import replace
 
-from harness.backends.virtual.kernel.call_log import count_rows
 from harness.failures.explaining.clues import CERTAIN, DIRECT
 from harness.failures.explaining.faults import Suspect
 from harness.failures.explaining.replayer import Replayer
@@ -17,6 +16,7 @@ from harness.failures.explaining.selection import SHOWN_WEIGHT
 from harness.failures.explaining.subject import Subject
 from harness.failures.reproducing.needed_faults import FaultTrials
 from harness.failures.reproducing.shrinking.excerpt import start_ns
+from harness.programs.virtual.kernel.call_log import count_rows
 from harness.record.results import RERUNS, SHRUNK_RUN, Reruns
 from harness.record.rows import UNPLANNED
 from nemesis.faults.verify import VERIFY

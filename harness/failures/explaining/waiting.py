@@ -5,12 +5,12 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from harness.backends.virtual.stacks.jvm import MONITOR_ENTER
-from harness.backends.virtual.stacks.stack import Origin, Stack, own_frames
 from harness.failures.explaining.clues import DIRECT, LIKELY, Clues
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.stuck import LATER_FACTOR, LONG_NS, add_long_calls
 from harness.failures.explaining.subject import Subject
+from harness.programs.virtual.stacks.jvm import MONITOR_ENTER
+from harness.programs.virtual.stacks.stack import Origin, Stack, own_frames
 from harness.record.explanation import Event, Frame
 from harness.record.observations import PendingCall, Waits
 from harness.text.times import span

@@ -9,8 +9,8 @@ import re
 from collections.abc import Sequence
 from functools import cached_property
 
-from harness.findings import python_tracebacks, stack_traces
-from harness.findings.error_lines import level_of, without_metadata
+from harness.failures.findings import python_tracebacks, stack_traces
+from harness.failures.findings.error_lines import level_of, without_metadata
 from harness.record.log_lines import LogLine, Logs
 from harness.text.masking import masked
 from nemesis.plan import MILLISECOND, SECOND

@@ -7,10 +7,10 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from harness.abridging import last_words
-from harness.findings import python_tracebacks
-from harness.findings.stack_traces import AT_FRAME
+from harness.failures.findings import python_tracebacks
+from harness.failures.findings.stack_traces import AT_FRAME
 from harness.record.log_warnings import Kind
+from harness.text.abridging import last_words
 from harness.text.masking import LONGEST, masked
 
 HINT = re.compile(

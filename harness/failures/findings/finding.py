@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from harness.findings.signature import Cause
+from harness.failures.findings.signature import Cause
 from harness.record.explanation import Explanation, find_explanation
 from harness.record.safety import is_safety_rule
 from nemesis.plan.reproducer import Symptom

@@ -15,10 +15,10 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from harness.findings.finding import KNOWN, NEW, Finding
-from harness.findings.known import Known
-from harness.findings.signature import Cause, Signature
-from harness.findings.symptoms import (
+from harness.failures.findings.finding import KNOWN, NEW, Finding
+from harness.failures.findings.known import Known
+from harness.failures.findings.signature import Cause, Signature
+from harness.failures.findings.symptoms import (
     Failure,
     is_early_warning,
     is_independent_of_faults,

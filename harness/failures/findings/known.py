@@ -10,9 +10,9 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.errors import UserError, writing_to
-from harness.files import write_atomically
-from harness.findings.crash_output import is_generic
-from harness.findings.signature import Cause, Signature
+from harness.failures.findings.crash_output import is_generic
+from harness.failures.findings.signature import Cause, Signature
+from harness.host.files import write_atomically
 from harness.stored.symptoms import may_quote_generic_line, without_former_spelling
 from nemesis.faults import KINDS
 from nemesis.plan.reproducer import Symptom

@@ -24,7 +24,7 @@ from dataclasses import dataclass, field
 from itertools import takewhile
 from typing import NamedTuple
 
-from harness.findings.error_classes import is_accident, is_lost_connection, is_request_to_stop
+from harness.failures.findings.error_classes import is_accident, is_lost_connection, is_request_to_stop
 
 REPORT_LINES = 300
 LONGEST_LINE = 1000

@@ -13,7 +13,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from harness.findings.symptoms import is_independent_of_faults, is_same, is_similar, is_specific
+from harness.failures.findings.symptoms import is_independent_of_faults, is_same, is_similar, is_specific
 from nemesis.faults import Fault, Trait, has_trait, kinds_with
 from nemesis.faults.interleave import named_places
 from nemesis.plan.reproducer import Symptom

@@ -9,8 +9,8 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from harness.findings import python_tracebacks
-from harness.findings.error_helpers import is_error_helper
+from harness.failures.findings import python_tracebacks
+from harness.failures.findings.error_helpers import is_error_helper
 
 HEADER_LINES = 12
 """A trace begins within this many lines of its message."""

@@ -18,7 +18,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from harness.findings.crash_output import QUOTED_CHARACTERS, CrashOutput
+from harness.failures.findings.crash_output import QUOTED_CHARACTERS, CrashOutput
 from harness.record.log_lines import Logs
 from harness.record.results import STATES_DIFFER, Violation, blames_calls, times_ns
 from harness.record.safety import ENDLESS_LOOP, is_safety_rule

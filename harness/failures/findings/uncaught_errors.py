@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from itertools import takewhile
 from typing import NamedTuple
 
-from harness.findings import error_classes, python_tracebacks
-from harness.findings.python_tracebacks import REPORT_LINES, Raised
+from harness.failures.findings import error_classes, python_tracebacks
+from harness.failures.findings.python_tracebacks import REPORT_LINES, Raised
 
 _OF_CONNECTION = (
     "Unhandled exception in client_connected_cb",

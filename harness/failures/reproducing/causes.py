@@ -1,12 +1,12 @@
 """Which faults may have caused a failure, before and after shrinking."""
 
+from harness.failures.findings.signature import Cause, Signature, Step, cause_of
+from harness.failures.findings.symptoms import is_specific
 from harness.failures.reproducing.runner import Attempt
 from harness.failures.reproducing.shrinking.excerpt import FailedRun
-from harness.findings.signature import Cause, Signature, Step, cause_of
-from harness.findings.symptoms import is_specific
 from nemesis.faults.verify import without_verifications
 from nemesis.plan import Plan
-from nemesis.strategies.storm.kinds import CRASHES
+from nemesis.search_memory.kinds import CRASHES
 
 FINAL_CUT = Step("power")
 EARLIER_RESTART = Step("kill")

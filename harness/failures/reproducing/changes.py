@@ -17,7 +17,7 @@ import msgspec
 from harness.backends.isolation.network import node_address
 from harness.failures.reproducing.failing_build import RecordedBuild, build_of
 from harness.failures.reproducing.own_build import reject_old_checkout, reject_stale_worker
-from harness.redaction.masking import Mask
+from harness.record.redaction.masking import Mask
 from harness.runs.variables import HIDDEN, is_own_code, names_used_by
 from harness.system_kind import kind_for
 from harness.systems.launching.node_command import commands_of, make_cluster

@@ -9,7 +9,7 @@ from pathlib import Path
 import msgspec
 import psutil
 
-from harness.files import write_atomically
+from harness.host.files import write_atomically
 from harness.runs.progress import PHASES, Status
 from harness.text.times import span
 

@@ -11,7 +11,7 @@ from harness.record.results import read_results
 from harness.record.store import new_run_directory, store_of
 from harness.runs.checking import move_run, render
 from harness.runs.failure_inbox import FailedRun, Inbox, open_inbox, reproducing, symptoms_of
-from harness.workers.interrupt import deferred_interrupts
+from harness.runs.workers.interrupt import deferred_interrupts
 
 
 def keep_failed_run(run: FailedRun, store: Path) -> Path:

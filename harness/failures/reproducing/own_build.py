@@ -6,8 +6,8 @@
 from collections.abc import Mapping
 from pathlib import Path
 
-from harness.backends.virtual.fingerprint import file_hashes
 from harness.errors import UserError
+from harness.programs.virtual.fingerprint import file_hashes
 from harness.runs.variables import is_own_code
 from nemesis.plan import SystemUsed
 

@@ -11,11 +11,11 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from harness.failures.findings.symptoms import CRASH, DISAGREEMENT, WRONG_DATA
 from harness.failures.reproducing.odds import WELL_MEASURED, Runs, is_enough
 from harness.failures.reproducing.reach import Reach, reach_of
 from harness.failures.reproducing.runner import Attempt, Tactics, discard_record
 from harness.failures.reproducing.shrinking.excerpt import is_throughout, moved, start_ns
-from harness.findings.symptoms import CRASH, DISAGREEMENT, WRONG_DATA
 from harness.system_kind import kind_for
 from harness.systems.loading.from_plan import system_of
 from nemesis.faults import Fault, Trait, kinds_with

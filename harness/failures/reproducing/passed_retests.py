@@ -11,10 +11,10 @@ from pathlib import Path
 
 import msgspec
 
-from harness.backends.virtual.fingerprint import file_hashes
 from harness.failures.reproducing.failing_build import build_of
 from harness.failures.reproducing.retest import PlanRetest
-from harness.files import write_atomically
+from harness.host.files import write_atomically
+from harness.programs.virtual.fingerprint import file_hashes
 from harness.record.results import Verdict
 from harness.systems.loading.from_plan import named_system
 from nemesis.plan import Plan

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from harness.backends.registry import BACKENDS
 from harness.checkers.recorded import evidence
 from harness.errors import Disturbed, UserError
+from harness.failures.findings.symptoms import Failure, failures_in
 from harness.failures.reproducing.lost_quorum import lacked_quorum
 from harness.failures.reproducing.ongoing import reporting
 from harness.failures.reproducing.pinning.guard import pinned_attempt
@@ -20,7 +21,7 @@ from harness.failures.reproducing.pinning.pins import Pins
 from harness.failures.reproducing.runner import HANG_S, Attempt, Begun, Tactics, Wanted, first_of_each_rule
 from harness.failures.reproducing.shrinking.anchors import Trail
 from harness.failures.reproducing.shrinking.tactics import BlackBoxTactics
-from harness.findings.symptoms import Failure, failures_in
+from harness.host.temporary import TemporaryDirectory
 from harness.record.log_lines import reading_logs_once
 from harness.record.results import Results, Verdict, Violation, digests_last, is_disagreement, times_ns
 from harness.record.rows import FaultEvent, RecordedRun
@@ -30,7 +31,6 @@ from harness.runs.disturbances import blames_full_disk
 from harness.runs.execute import execute
 from harness.runs.opened_files import opened_in
 from harness.stored.plans import load_plan
-from harness.temporary import TemporaryDirectory
 from harness.workloads.specified.calls import SPECIFICATION_ATTRIBUTE
 from nemesis.backend_interface import UNPLANNED
 from nemesis.faults.interleave import INTERLEAVE, places_held

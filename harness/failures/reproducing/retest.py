@@ -10,6 +10,9 @@ from math import ceil
 import msgspec
 from msgspec.structs import replace
 
+from harness.failures.findings.finding import STEP_IS_GONE
+from harness.failures.findings.signature import Signature
+from harness.failures.findings.symptoms import Failure, are_wrong_data, is_similar, title
 from harness.failures.reproducing import odds
 from harness.failures.reproducing.causes import suspected_cause
 from harness.failures.reproducing.changes import Changes, Tested
@@ -18,9 +21,6 @@ from harness.failures.reproducing.packing import Pack, can_pack, pack_of
 from harness.failures.reproducing.runner import Attempt, Tactics, discard_record
 from harness.failures.reproducing.trials import Trials
 from harness.failures.reproducing.variations import Variation, Variations, why_unchecked
-from harness.findings.finding import STEP_IS_GONE
-from harness.findings.signature import Signature
-from harness.findings.symptoms import Failure, are_wrong_data, is_similar, title
 from harness.record.excuses import Excuse, suspicion
 from harness.record.results import EXIT_CODES, Verdict, worst
 from harness.record.safety import is_safety_rule

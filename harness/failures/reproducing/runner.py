@@ -13,8 +13,8 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.backends.registry import BACKENDS
-from harness.findings.signature import Signature
-from harness.findings.symptoms import Failure, is_same, is_similar
+from harness.failures.findings.signature import Signature
+from harness.failures.findings.symptoms import Failure, is_same, is_similar
 from harness.record.excuses import Excuse
 from harness.record.log_warnings import LogWarnings
 from harness.record.properties import PropertyResult

@@ -11,14 +11,14 @@ from msgspec.structs import replace
 
 from harness.errors import Disturbed, UserError
 from harness.failures.reproducing.runner import Attempt, Runner, Tactics
+from harness.host.temporary import TemporaryDirectory
 from harness.record.archives import archived, extracted
 from harness.record.results import Verdict
 from harness.runs.failure_inbox import deliver
-from harness.temporary import TemporaryDirectory
-from harness.workers.dask_cluster import DaskExecutor
-from harness.workers.own_process import call_in_own_process
-from harness.workers.pool import Pool, WorkerDied, local_executor
-from harness.workers.transfer import code_hash, must_have_code
+from harness.runs.workers.dask_cluster import DaskExecutor
+from harness.runs.workers.own_process import call_in_own_process
+from harness.runs.workers.pool import Pool, WorkerDied, local_executor
+from harness.runs.workers.transfer import code_hash, must_have_code
 from nemesis.plan import Plan
 
 MAX_REPEATS = 3

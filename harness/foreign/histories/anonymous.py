@@ -3,10 +3,10 @@
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from harness.checkers.histories.answers import ECHOING_FUNCTIONS, step_mismatch
-from harness.checkers.histories.events import NEMESIS, Event, FormatError
-from harness.checkers.histories.pairing import Block
-from harness.checkers.histories.task import ReadTask
+from harness.foreign.histories.answers import ECHOING_FUNCTIONS, step_mismatch
+from harness.foreign.histories.events import NEMESIS, Event, FormatError
+from harness.foreign.histories.pairing import Block
+from harness.foreign.histories.task import ReadTask
 
 
 def drop_anonymous_events(blocks: Iterable[Block], task: ReadTask, *, strict: bool = False) -> Iterator[Block]:

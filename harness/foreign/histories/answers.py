@@ -6,9 +6,9 @@ It supplies the value read, the outcome of a compare-and-set, or the steps of a 
 from collections.abc import Callable
 from typing import Any
 
-from harness.checkers.histories.events import Event, NeedsGeneralReader, Nothing, is_literal
 from harness.checkers.linearizability.history import UNKNOWN, Op, show_value
 from harness.checkers.linearizability.registers import READS, is_transaction
+from harness.foreign.histories.events import Event, NeedsGeneralReader, Nothing, is_literal
 
 ECHOING_FUNCTIONS = frozenset({"write", "delete", "add", "enqueue", "append", "cas", "inc", "dec"})
 """Functions whose completion repeats the request. For all others, its value is the result."""

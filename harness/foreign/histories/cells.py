@@ -12,13 +12,13 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from harness.checkers.histories import edn
-from harness.checkers.histories.events import frozen, strip_invisible
-from harness.checkers.histories.fields import EVENT_TYPES, Fields, normalize_name
-from harness.checkers.histories.numerals import float_or_text
-from harness.checkers.histories.outcomes import NULL_WORDS
-from harness.checkers.histories.task import ReadTask
-from harness.checkers.histories.unknown_fields import WRITES
+from harness.foreign.histories import edn
+from harness.foreign.histories.events import frozen, strip_invisible
+from harness.foreign.histories.fields import EVENT_TYPES, Fields, normalize_name
+from harness.foreign.histories.numerals import float_or_text
+from harness.foreign.histories.outcomes import NULL_WORDS
+from harness.foreign.histories.task import ReadTask
+from harness.foreign.histories.unknown_fields import WRITES
 
 _NUMBER = re.compile(r"[+-]?(?:0|[1-9][0-9]*)(?:\.(?P<decimals>[0-9]+))?(?:[eE](?P<exponent>[+-][0-9]{1,9}))?")
 _FLAGS = frozenset({"true", "false", "TRUE", "FALSE", "True", "False"})

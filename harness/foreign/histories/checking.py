@@ -9,16 +9,7 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from harness.checkers.consistency.check import weaker_levels
-from harness.checkers.histories import faults
-from harness.checkers.histories.ambiguity import Ambiguous
-from harness.checkers.histories.events import Nothing
-from harness.checkers.histories.interpretation import (
-    legal_interpretations,
-    nil_read_as_unknown,
-    unify_numbers_and_strings,
-)
-from harness.checkers.histories.reader import Stream
-from harness.checkers.histories.value_types import with_expected_types, wrong_type_violation
+from harness.checkers.consistency_levels import LEVELS, WEAK
 from harness.checkers.linearizability.check import Engine, adapted, check, find_mistake
 from harness.checkers.linearizability.choice import (
     compare_other_models,
@@ -37,8 +28,17 @@ from harness.checkers.linearizability.own.mistakes import DECLARE_CONVENTION, pl
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.sequential import BUNDLED, RECORDED
 from harness.checkers.linearizability.shrink import shrink_result
-from harness.consistency_levels import LEVELS, WEAK
 from harness.errors import UserError
+from harness.foreign.histories import faults
+from harness.foreign.histories.ambiguity import Ambiguous
+from harness.foreign.histories.events import Nothing
+from harness.foreign.histories.interpretation import (
+    legal_interpretations,
+    nil_read_as_unknown,
+    unify_numbers_and_strings,
+)
+from harness.foreign.histories.reader import Stream
+from harness.foreign.histories.value_types import with_expected_types, wrong_type_violation
 from harness.record.results import CheckResult
 
 _WITHOUT_INITIAL_VALUE = (

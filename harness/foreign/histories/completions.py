@@ -8,9 +8,9 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from harness.checkers.histories.events import NEMESIS, Event
-from harness.checkers.histories.pairing import Block
-from harness.checkers.histories.task import ReadTask
+from harness.foreign.histories.events import NEMESIS, Event
+from harness.foreign.histories.pairing import Block
+from harness.foreign.histories.task import ReadTask
 
 
 def with_invocations(blocks: Iterable[Block], task: ReadTask) -> Iterator[Block]:

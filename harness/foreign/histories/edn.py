@@ -11,8 +11,8 @@ from fractions import Fraction
 from pathlib import Path
 from typing import Any, BinaryIO
 
-from harness.checkers.histories.events import FormatError, decode_utf8
 from harness.checkers.linearizability.history import Truth, freeze
+from harness.foreign.histories.events import FormatError, decode_utf8
 
 CHUNK_BYTES = 1 << 20
 TOKEN = re.compile(

@@ -18,15 +18,15 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from harness.checkers.histories import edn
-from harness.checkers.histories.events import NEMESIS, NEMESIS_NAMES, TYPES, Event, NeedsGeneralReader
-from harness.checkers.histories.fields import ROLE_BY_NAME, is_context, normalize_name
-from harness.checkers.histories.pairing import Block
-from harness.checkers.histories.task import ReadTask
-from harness.checkers.histories.unknown_fields import fills_empty_read
 from harness.checkers.linearizability.history import Truth
 from harness.checkers.linearizability.models.fields import is_map
 from harness.checkers.linearizability.registers import is_transaction
+from harness.foreign.histories import edn
+from harness.foreign.histories.events import NEMESIS, NEMESIS_NAMES, TYPES, Event, NeedsGeneralReader
+from harness.foreign.histories.fields import ROLE_BY_NAME, is_context, normalize_name
+from harness.foreign.histories.pairing import Block
+from harness.foreign.histories.task import ReadTask
+from harness.foreign.histories.unknown_fields import fills_empty_read
 
 FIELDS = (":type", ":f", ":value", ":process", ":time", ":index")
 """The fields that are read from each event, besides the one that holds the key."""

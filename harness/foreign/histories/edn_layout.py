@@ -10,9 +10,9 @@ from typing import Any, Literal, NamedTuple, Self, cast
 
 import msgspec
 
-from harness.checkers.histories.events import Event, FunctionNames
-from harness.checkers.histories.frozen_types import Frozen
 from harness.checkers.linearizability.history import UNKNOWN
+from harness.foreign.histories.events import Event, FunctionNames
+from harness.foreign.histories.frozen_types import Frozen
 
 _FIELD = re.compile(
     r"(?P<name>:[\w.-]+) "

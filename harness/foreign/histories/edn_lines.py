@@ -14,20 +14,20 @@ from typing import Any, NamedTuple, Self
 
 import msgspec
 
-from harness.checkers.histories import edn
-from harness.checkers.histories.edn_events import (
+from harness.checkers.linearizability.history import UNKNOWN
+from harness.foreign.histories import edn
+from harness.foreign.histories.edn_events import (
     FIELDS,
     is_event,
     key_keyword,
     normalize_process,
     to_event,
 )
-from harness.checkers.histories.edn_layout import Layout
-from harness.checkers.histories.events import NEMESIS, TYPES, Event, decode_utf8
-from harness.checkers.histories.frozen_types import Frozen
-from harness.checkers.histories.pairing import Block
-from harness.checkers.histories.task import ReadTask
-from harness.checkers.linearizability.history import UNKNOWN
+from harness.foreign.histories.edn_layout import Layout
+from harness.foreign.histories.events import NEMESIS, TYPES, Event, decode_utf8
+from harness.foreign.histories.frozen_types import Frozen
+from harness.foreign.histories.pairing import Block
+from harness.foreign.histories.task import ReadTask
 
 _WORD = r'[^\s,{}\[\]"#;\\()]++'
 _ITEMS = r'[^{}\[\]"#;\\()\n]++'

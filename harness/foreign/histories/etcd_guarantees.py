@@ -8,15 +8,15 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from harness.checkers.histories.etcd_changes import Changes
-from harness.checkers.histories.etcd_records import Record, reading_record
-from harness.checkers.histories.etcd_revisions import Exchange, add_requests, check_reads, check_real_time
-from harness.checkers.histories.etcd_watches import Watch
-from harness.checkers.histories.events import decode_utf8
-from harness.checkers.histories.json_records import json_values, parse_records
-from harness.checkers.histories.source import HistorySource
-from harness.checkers.histories.task import ReadTask
-from harness.checkers.histories.text_file import Part
+from harness.foreign.histories.etcd_changes import Changes
+from harness.foreign.histories.etcd_records import Record, reading_record
+from harness.foreign.histories.etcd_revisions import Exchange, add_requests, check_reads, check_real_time
+from harness.foreign.histories.etcd_watches import Watch
+from harness.foreign.histories.events import decode_utf8
+from harness.foreign.histories.json_records import json_values, parse_records
+from harness.foreign.histories.source import HistorySource
+from harness.foreign.histories.task import ReadTask
+from harness.foreign.histories.text_file import Part
 from harness.record.results import CheckResult, Verdict, Violation
 from harness.text.lists import first_few
 

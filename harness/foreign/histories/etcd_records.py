@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from harness.checkers.histories.events import FormatError
+from harness.foreign.histories.events import FormatError
 
 Record = Mapping[str, Any]
 HASHED_FROM_BYTES = 20

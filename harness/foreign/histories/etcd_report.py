@@ -12,7 +12,8 @@ from typing import Any, BinaryIO, NamedTuple
 
 from msgspec.structs import replace
 
-from harness.checkers.histories.etcd_records import (
+from harness.checkers.linearizability.history import UNKNOWN
+from harness.foreign.histories.etcd_records import (
     Record,
     executed_steps,
     is_indeterminate,
@@ -24,11 +25,10 @@ from harness.checkers.histories.etcd_records import (
     step_options,
     value_or_hash,
 )
-from harness.checkers.histories.events import Event
-from harness.checkers.histories.json_records import parse_records
-from harness.checkers.histories.pairing import Block, in_blocks
-from harness.checkers.histories.task import ReadTask
-from harness.checkers.linearizability.history import UNKNOWN
+from harness.foreign.histories.events import Event
+from harness.foreign.histories.json_records import parse_records
+from harness.foreign.histories.pairing import Block, in_blocks
+from harness.foreign.histories.task import ReadTask
 
 _SIGNATURE = re.compile(r'"Input"\s*:\s*\{\s*"Type"\s*:\s*"(txn|range|leaseGrant|leaseRevoke|defragment|compact)"')
 

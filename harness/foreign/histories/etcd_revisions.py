@@ -9,8 +9,8 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
-from harness.checkers.histories.etcd_changes import Change, Changes, violation
-from harness.checkers.histories.etcd_records import (
+from harness.foreign.histories.etcd_changes import Change, Changes, violation
+from harness.foreign.histories.etcd_records import (
     Record,
     executed_steps,
     is_indeterminate,

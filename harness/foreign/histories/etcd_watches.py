@@ -16,9 +16,9 @@ Rules
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from harness.checkers.histories.etcd_changes import Change, Changes, violation
-from harness.checkers.histories.etcd_records import Record, value_or_hash
-from harness.checkers.histories.etcd_revisions import state_mistake
+from harness.foreign.histories.etcd_changes import Change, Changes, violation
+from harness.foreign.histories.etcd_records import Record, value_or_hash
+from harness.foreign.histories.etcd_revisions import state_mistake
 from harness.record.results import Violation
 
 

@@ -6,13 +6,13 @@ from typing import Any
 
 import msgspec
 
-from harness.checkers.blackbox.consistency import final_reads_ns
-from harness.checkers.blackbox.facts import note
 from harness.checkers.case import Case
-from harness.checkers.histories.native import NativeEvent
 from harness.checkers.model import LOCAL_READ
 from harness.errors import UserError
-from harness.ownership import claim_outputs, write_output
+from harness.foreign.histories.native import NativeEvent
+from harness.host.ownership import claim_outputs, write_output
+from harness.programs.checks.consistency import final_reads_ns
+from harness.programs.checks.facts import note
 from harness.record.rows import NO_NODE, Operation, RecordedRun
 from harness.stored.plans import load_plan
 from harness.system_kind import kind_for

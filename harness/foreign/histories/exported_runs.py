@@ -11,14 +11,14 @@ from typing import Any, NamedTuple
 import msgspec
 
 from harness.checkers.calls import Call, pair
-from harness.checkers.histories import edn
-from harness.checkers.histories.native import NativeEvent
-from harness.checkers.histories.text_file import Part
 from harness.checkers.linearizability.history import UNKNOWN, History
 from harness.checkers.linearizability.models import Model
 from harness.checkers.linearizability.recorded import history_of
 from harness.checkers.model import KNOWN
 from harness.checkers.recorded.linearizable import histories_of
+from harness.foreign.histories import edn
+from harness.foreign.histories.native import NativeEvent
+from harness.foreign.histories.text_file import Part
 from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, Operation
 
 PAXOS_MODEL = "multi-paxos"

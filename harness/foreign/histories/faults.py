@@ -4,8 +4,8 @@ import re
 from bisect import bisect_left, bisect_right
 from typing import Any
 
-from harness.checkers.histories.events import Event
 from harness.checkers.linearizability.history import NEVER, Op
+from harness.foreign.histories.events import Event
 
 _ENDING_EVENT = {
     "kill": "start",

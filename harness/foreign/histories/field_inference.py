@@ -8,7 +8,8 @@ and that its values fit. For example, ``type`` is the event type if it holds "in
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from harness.checkers.histories.fields import (
+from harness.checkers.linearizability.history import Truth
+from harness.foreign.histories.fields import (
     AMBIGUOUS_TIME_NAMES,
     EVENT_TYPES,
     IGNORE,
@@ -22,8 +23,7 @@ from harness.checkers.histories.fields import (
     normalize_name,
     without_unit,
 )
-from harness.checkers.histories.times import is_time
-from harness.checkers.linearizability.history import Truth
+from harness.foreign.histories.times import is_time
 
 _SHARED_ROLES = ("result", "ok", "error", "applied")
 """Roles that several fields can share."""

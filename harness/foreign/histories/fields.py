@@ -13,8 +13,8 @@ from typing import Any
 
 import msgspec
 
-from harness.checkers.histories.events import strip_invisible
-from harness.checkers.histories.times import UNITS
+from harness.foreign.histories.events import strip_invisible
+from harness.foreign.histories.times import UNITS
 
 _CALL = "start begin invoke invocation call request sent"
 _RETURN = "end finish complete completion stop return response received"

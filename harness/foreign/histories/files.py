@@ -16,17 +16,6 @@ from typing import Any
 from msgspec.structs import replace
 
 from harness.checkers.consistency.check import HINT_OPERATIONS, weaker_levels
-from harness.checkers.histories.ambiguity import Ambiguous
-from harness.checkers.histories.checking import CheckOptions, Origin, check_history
-from harness.checkers.histories.etcd_guarantees import with_etcd_guarantees
-from harness.checkers.histories.events import Fails, FormatError, Nothing
-from harness.checkers.histories.exported_runs import Export, read_export
-from harness.checkers.histories.limits import report_exhaustion
-from harness.checkers.histories.long_registers import IllegalKey, check_registers
-from harness.checkers.histories.order import Order
-from harness.checkers.histories.own_models import OwnReading
-from harness.checkers.histories.reader import Format, ReadOptions, Stream
-from harness.checkers.histories.source import HistorySource
 from harness.checkers.linearizability.check import Engine
 from harness.checkers.linearizability.choice import ANY, GivenModel, make_model
 from harness.checkers.linearizability.history import show_value
@@ -38,8 +27,19 @@ from harness.checkers.linearizability.recorded import history_of
 from harness.checkers.linearizability.search import DEFAULT_CONFIGURATIONS, DEFAULT_STEPS
 from harness.checkers.linearizability.sequential import BUNDLED, RECORDED
 from harness.errors import UserError
-from harness.own_files import is_own_file
+from harness.foreign.histories.ambiguity import Ambiguous
+from harness.foreign.histories.checking import CheckOptions, Origin, check_history
+from harness.foreign.histories.etcd_guarantees import with_etcd_guarantees
+from harness.foreign.histories.events import Fails, FormatError, Nothing
+from harness.foreign.histories.exported_runs import Export, read_export
+from harness.foreign.histories.limits import report_exhaustion
+from harness.foreign.histories.long_registers import IllegalKey, check_registers
+from harness.foreign.histories.order import Order
+from harness.foreign.histories.own_models import OwnReading
+from harness.foreign.histories.reader import Format, ReadOptions, Stream
+from harness.foreign.histories.source import HistorySource
 from harness.record.results import RANK, CheckResult, Verdict
+from harness.systems.own_code.own_files import is_own_file
 
 
 def check_file(

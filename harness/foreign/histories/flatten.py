@@ -14,9 +14,9 @@ dotted name, and ``names[word]`` is the canonical name of a function.
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
-from harness.checkers.histories.events import KNOWN_FUNCTIONS, FunctionNames, LiteralNames, strip_invisible
-from harness.checkers.histories.fields import EVENT_TYPES, ROLES, leaf, normalize_name
-from harness.checkers.histories.nested_maps import MapFlattener, Record
+from harness.foreign.histories.events import KNOWN_FUNCTIONS, FunctionNames, LiteralNames, strip_invisible
+from harness.foreign.histories.fields import EVENT_TYPES, ROLES, leaf, normalize_name
+from harness.foreign.histories.nested_maps import MapFlattener, Record
 
 _ARGUMENT_LISTS = frozenset(["args", "arguments", "params", "parameters"])
 _SAMPLE_RECORDS = 100

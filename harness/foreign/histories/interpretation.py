@@ -10,8 +10,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from harness.checkers.histories import edn
-from harness.checkers.histories.numerals import integer_or_text
+from harness.checkers.consistency_levels import WEAK
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.choice import COUNTER_FUNCTIONS
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, freeze, show_value
@@ -19,7 +18,8 @@ from harness.checkers.linearizability.models import Counter, Model, MultiRegiste
 from harness.checkers.linearizability.own.adapter import Adapter
 from harness.checkers.linearizability.registers import has_append
 from harness.checkers.linearizability.result import Result
-from harness.consistency_levels import WEAK
+from harness.foreign.histories import edn
+from harness.foreign.histories.numerals import integer_or_text
 
 
 def parse_init(text: str | None) -> Any:

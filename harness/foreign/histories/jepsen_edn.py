@@ -12,18 +12,18 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, BinaryIO
 
-from harness.checkers.histories import edn, records
-from harness.checkers.histories.edn_events import (
+from harness.checkers.linearizability.models.fields import without_colon
+from harness.foreign.histories import edn, records
+from harness.foreign.histories.edn_events import (
     check_empty_reads,
     check_other_fields_in,
     is_event,
     key_keyword,
     to_event,
 )
-from harness.checkers.histories.edn_lines import LineReader
-from harness.checkers.histories.pairing import Block, in_blocks
-from harness.checkers.histories.task import ReadTask, read_all
-from harness.checkers.linearizability.models.fields import without_colon
+from harness.foreign.histories.edn_lines import LineReader
+from harness.foreign.histories.pairing import Block, in_blocks
+from harness.foreign.histories.task import ReadTask, read_all
 
 CHUNK_BYTES = 1 << 18
 """The chunk size in bytes. It is small, because one irregular line sends its whole chunk to a slower parser."""

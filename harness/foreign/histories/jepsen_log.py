@@ -14,11 +14,11 @@ from typing import Any, BinaryIO
 
 import msgspec
 
-from harness.checkers.histories.edn import TOKEN, Incomplete, ParseError, parse
-from harness.checkers.histories.events import NEMESIS, Event, frozen
-from harness.checkers.histories.limits import MAX_VALUE_BYTES, VALUE_TOO_LARGE
-from harness.checkers.histories.pairing import Block, client_events_of, in_blocks
-from harness.checkers.histories.task import ReadTask
+from harness.foreign.histories.edn import TOKEN, Incomplete, ParseError, parse
+from harness.foreign.histories.events import NEMESIS, Event, frozen
+from harness.foreign.histories.limits import MAX_VALUE_BYTES, VALUE_TOO_LARGE
+from harness.foreign.histories.pairing import Block, client_events_of, in_blocks
+from harness.foreign.histories.task import ReadTask
 from harness.text.ansi import without_ansi
 
 LINE = re.compile(r"(?:^|\s-\s|\s)(\d+|:?nemesis)\s+:(invoke|ok|fail|info)\s+:([\w-]+)(?:[ \t]++(.*\S))?\s*$")

@@ -10,7 +10,9 @@ from typing import Any, Literal
 
 import msgspec
 
-from harness.checkers.histories.events import (
+from harness.checkers.linearizability.history import UNKNOWN
+from harness.checkers.linearizability.registers import is_transaction
+from harness.foreign.histories.events import (
     NEMESIS,
     NEMESIS_NAMES,
     TYPES,
@@ -19,18 +21,16 @@ from harness.checkers.histories.events import (
     frozen,
     strip_invisible,
 )
-from harness.checkers.histories.field_inference import infer_fields
-from harness.checkers.histories.fields import IGNORE, Fields, is_context, note_unused
-from harness.checkers.histories.flatten import flatten_records
-from harness.checkers.histories.frozen_types import Frozen
-from harness.checkers.histories.json_records import EXAMPLE
-from harness.checkers.histories.numerals import float_or_text, integer_or_text
-from harness.checkers.histories.outcomes import is_flag, outcome_of
-from harness.checkers.histories.pairing import Block
-from harness.checkers.histories.task import ReadTask
-from harness.checkers.histories.times import ns_per_unit
-from harness.checkers.linearizability.history import UNKNOWN
-from harness.checkers.linearizability.registers import is_transaction
+from harness.foreign.histories.field_inference import infer_fields
+from harness.foreign.histories.fields import IGNORE, Fields, is_context, note_unused
+from harness.foreign.histories.flatten import flatten_records
+from harness.foreign.histories.frozen_types import Frozen
+from harness.foreign.histories.json_records import EXAMPLE
+from harness.foreign.histories.numerals import float_or_text, integer_or_text
+from harness.foreign.histories.outcomes import is_flag, outcome_of
+from harness.foreign.histories.pairing import Block
+from harness.foreign.histories.task import ReadTask
+from harness.foreign.histories.times import ns_per_unit
 
 _GENERAL_READER_ROLES = frozenset({"result", "expected", "new", "id", "ok", "duration", "found"})
 """Roles that only the general reader (``records``) supports."""

@@ -9,13 +9,13 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from harness.checkers.histories.events import (
+from harness.foreign.histories.events import (
     decode_utf8,
 )
-from harness.checkers.histories.fields import ROLE_BY_NAME, without_unit
-from harness.checkers.histories.numerals import float_or_text
-from harness.checkers.histories.record_times import Row
-from harness.checkers.histories.task import ReadTask
+from harness.foreign.histories.fields import ROLE_BY_NAME, without_unit
+from harness.foreign.histories.numerals import float_or_text
+from harness.foreign.histories.record_times import Row
+from harness.foreign.histories.task import ReadTask
 
 EXAMPLE = '{"type": "invoke", "process": 0, "f": "read", "key": "x", "value": null, "time_ns": 12}'
 PYTHON_LITERAL = re.compile(r"[\s\[]*\{\s*'[^'\n]*'\s*:")

@@ -3,7 +3,7 @@
 import itertools
 from collections.abc import Iterator, Sequence
 
-from harness.checkers.histories.events import Event
+from harness.foreign.histories.events import Event
 
 SAMPLE_EVENTS = 200
 """How many events are inspected to detect keyed values; see ``first_events``."""

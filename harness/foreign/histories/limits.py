@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import BinaryIO
 
-from harness.checkers.histories.events import FormatError
+from harness.foreign.histories.events import FormatError
 from nemesis.plan.json_depth import MAX_DEPTH, Nesting
 
 MB = 1 << 20

@@ -11,15 +11,15 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from harness.checkers.histories.keys import values_have_keys
-from harness.checkers.histories.reader import KEYS_IN_VALUES, Stream, peek
-from harness.checkers.histories.register_columns import EventTable, OperationTable, Unsupported
-from harness.checkers.histories.text_file import HEAD_BYTES
 from harness.checkers.linearizability.history import History
 from harness.checkers.linearizability.models import Register
 from harness.checkers.linearizability.outcome import to_check_result
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.zones import NEVER, ambiguous, check_columns
+from harness.foreign.histories.keys import values_have_keys
+from harness.foreign.histories.reader import KEYS_IN_VALUES, Stream, peek
+from harness.foreign.histories.register_columns import EventTable, OperationTable, Unsupported
+from harness.foreign.histories.text_file import HEAD_BYTES
 from harness.record.results import CheckResult, Coverage
 
 

@@ -11,13 +11,13 @@ from typing import Any, BinaryIO, Literal
 
 import msgspec
 
-from harness.checkers.histories import json_lines, records
-from harness.checkers.histories.events import (
+from harness.foreign.histories import json_lines, records
+from harness.foreign.histories.events import (
     Event,
 )
-from harness.checkers.histories.json_records import parse_records
-from harness.checkers.histories.pairing import Block, client_events_of
-from harness.checkers.histories.task import ReadTask, read_all
+from harness.foreign.histories.json_records import parse_records
+from harness.foreign.histories.pairing import Block, client_events_of
+from harness.foreign.histories.task import ReadTask, read_all
 
 
 class NativeEvent(msgspec.Struct, omit_defaults=True):

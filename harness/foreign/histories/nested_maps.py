@@ -13,9 +13,9 @@ A *path* is such a dotted name, and ``leaf`` its last part. A *reply* is a map u
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from harness.checkers.histories.events import KNOWN_FUNCTIONS, FunctionNames
-from harness.checkers.histories.fields import EVENT_TYPES, REPLIES, ROLES, leaf, normalize_name
-from harness.checkers.histories.outcomes import is_flag, outcome_of
+from harness.foreign.histories.events import KNOWN_FUNCTIONS, FunctionNames
+from harness.foreign.histories.fields import EVENT_TYPES, REPLIES, ROLES, leaf, normalize_name
+from harness.foreign.histories.outcomes import is_flag, outcome_of
 
 Record = Mapping[str, Any]
 _REQUESTS = frozenset({"input", "request", "args", "arguments", "params", "parameters", "kwargs"})

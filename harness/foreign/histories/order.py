@@ -9,8 +9,8 @@ import math
 from collections.abc import Iterable, Iterator
 from typing import Any, Literal
 
-from harness.checkers.histories.events import NEMESIS, Event
-from harness.checkers.histories.pairing import Block, Clock
+from harness.foreign.histories.events import NEMESIS, Event
+from harness.foreign.histories.pairing import Block, Clock
 
 Order = Literal["auto", "time", "index", "lines"]
 

@@ -5,8 +5,8 @@ import re
 from collections.abc import Mapping
 from typing import Any, Literal
 
-from harness.checkers.histories.fields import EVENT_TYPES, normalize_name
 from harness.checkers.linearizability.history import Truth
+from harness.foreign.histories.fields import EVENT_TYPES, normalize_name
 
 Outcome = Literal["ok", "missing", "differed", "no", "fail", "info"]
 """How an operation ended.

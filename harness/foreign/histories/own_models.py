@@ -8,12 +8,12 @@ import re
 
 from msgspec.structs import replace
 
-from harness.checkers.histories.events import LITERAL, AmbiguousField, FormatError, FunctionNames
-from harness.checkers.histories.outcomes import outcome_of
-from harness.checkers.histories.pairing import LOCKS, NAMED_LOCKS
-from harness.checkers.histories.reader import Stream
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op
 from harness.checkers.linearizability.sequential import BUNDLED
+from harness.foreign.histories.events import LITERAL, AmbiguousField, FormatError, FunctionNames
+from harness.foreign.histories.outcomes import outcome_of
+from harness.foreign.histories.pairing import LOCKS, NAMED_LOCKS
+from harness.foreign.histories.reader import Stream
 
 _OUTDATED = re.compile("^not used:|^an operation that did not succeed|the completion's value is used$")
 """Notes that do not apply to the literal reading. This selects only what is printed."""

@@ -5,8 +5,10 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
-from harness.checkers.histories.answers import apply_completion
-from harness.checkers.histories.events import (
+from harness.checkers.linearizability.history import NEVER, UNKNOWN, FrozenMap, History, Op, show_value
+from harness.checkers.linearizability.models.fields import is_map
+from harness.foreign.histories.answers import apply_completion
+from harness.foreign.histories.events import (
     KNOWN_FUNCTIONS,
     MAX_NOTES,
     NEMESIS,
@@ -16,9 +18,7 @@ from harness.checkers.histories.events import (
     Nothing,
     is_literal,
 )
-from harness.checkers.histories.faults import Faults
-from harness.checkers.linearizability.history import NEVER, UNKNOWN, FrozenMap, History, Op, show_value
-from harness.checkers.linearizability.models.fields import is_map
+from harness.foreign.histories.faults import Faults
 
 Clock = Literal["place", "time"]
 """Events are ordered by their position in the file (``place``) or their time."""

@@ -8,9 +8,9 @@ import re
 from collections.abc import Iterator
 from typing import BinaryIO
 
-from harness.checkers.histories import jepsen_edn, native
-from harness.checkers.histories.pairing import Block
-from harness.checkers.histories.task import ReadTask
+from harness.foreign.histories import jepsen_edn, native
+from harness.foreign.histories.pairing import Block
+from harness.foreign.histories.task import ReadTask
 
 _PREFIX = r'^[^{"#\nA-Za-z0-9]*+[A-Za-z0-9][^{"#\n]*+'
 """Text with a letter or digit, and without a brace, a quote or a comment sign."""

@@ -6,9 +6,10 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Literal, NamedTuple
 
-from harness.checkers.histories.anonymous import drop_anonymous_events
-from harness.checkers.histories.completions import with_invocations
-from harness.checkers.histories.events import (
+from harness.checkers.linearizability.history import History
+from harness.foreign.histories.anonymous import drop_anonymous_events
+from harness.foreign.histories.completions import with_invocations
+from harness.foreign.histories.events import (
     IGNORED,
     NEMESIS,
     Event,
@@ -19,16 +20,15 @@ from harness.checkers.histories.events import (
     NeedsGeneralReader,
     Nothing,
 )
-from harness.checkers.histories.keys import first_events, values_have_keys
-from harness.checkers.histories.limits import report_exhaustion
-from harness.checkers.histories.order import Order, OrderTracker, choose_order, rival_order
-from harness.checkers.histories.outcomes import BY_SPECIFICITY, DATA
-from harness.checkers.histories.pairing import Block, Clock, Reading, pair_blocks
-from harness.checkers.histories.registry import FORMATS as READERS
-from harness.checkers.histories.source import HistorySource
-from harness.checkers.histories.task import ReadTask
-from harness.checkers.histories.text_file import Part
-from harness.checkers.linearizability.history import History
+from harness.foreign.histories.keys import first_events, values_have_keys
+from harness.foreign.histories.limits import report_exhaustion
+from harness.foreign.histories.order import Order, OrderTracker, choose_order, rival_order
+from harness.foreign.histories.outcomes import BY_SPECIFICITY, DATA
+from harness.foreign.histories.pairing import Block, Clock, Reading, pair_blocks
+from harness.foreign.histories.registry import FORMATS as READERS
+from harness.foreign.histories.source import HistorySource
+from harness.foreign.histories.task import ReadTask
+from harness.foreign.histories.text_file import Part
 
 Format = Literal["auto", "native", "edn", "jepsen-log", "table", "log", "etcd-report"]
 FORMATS = tuple(READERS)

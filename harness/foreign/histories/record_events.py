@@ -17,18 +17,18 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
-from harness.checkers.histories.events import NEMESIS, NEMESIS_NAMES, Event, frozen
-from harness.checkers.histories.fields import EVENT_TYPES, Fields, normalize_name
-from harness.checkers.histories.numerals import integer_or_text
-from harness.checkers.histories.outcomes import Outcome, is_flag, none_if_blank
-from harness.checkers.histories.record_times import Interval, RecordTimes, Row
-from harness.checkers.histories.replies import Reply, ReplyParser
-from harness.checkers.histories.result_values import ResultValues
-from harness.checkers.histories.status_fields import STATUS_FUNCTIONS, Record
-from harness.checkers.histories.task import ReadTask
-from harness.checkers.histories.unknown_fields import WRITES, Success
 from harness.checkers.linearizability.history import UNKNOWN
 from harness.checkers.linearizability.registers import is_transaction
+from harness.foreign.histories.events import NEMESIS, NEMESIS_NAMES, Event, frozen
+from harness.foreign.histories.fields import EVENT_TYPES, Fields, normalize_name
+from harness.foreign.histories.numerals import integer_or_text
+from harness.foreign.histories.outcomes import Outcome, is_flag, none_if_blank
+from harness.foreign.histories.record_times import Interval, RecordTimes, Row
+from harness.foreign.histories.replies import Reply, ReplyParser
+from harness.foreign.histories.result_values import ResultValues
+from harness.foreign.histories.status_fields import STATUS_FUNCTIONS, Record
+from harness.foreign.histories.task import ReadTask
+from harness.foreign.histories.unknown_fields import WRITES, Success
 
 _OUTCOME_OF_TYPE: dict[str, Outcome] = {"fail": "fail", "info": "info"}
 

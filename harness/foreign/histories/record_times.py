@@ -3,11 +3,11 @@
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
-from harness.checkers.histories.fields import Fields
-from harness.checkers.histories.outcomes import none_if_blank
-from harness.checkers.histories.task import ReadTask
-from harness.checkers.histories.times import ambiguous_comma, date_scale, ns_per_unit
 from harness.checkers.linearizability.history import NEVER
+from harness.foreign.histories.fields import Fields
+from harness.foreign.histories.outcomes import none_if_blank
+from harness.foreign.histories.task import ReadTask
+from harness.foreign.histories.times import ambiguous_comma, date_scale, ns_per_unit
 
 Row = tuple[Mapping[str, Any], int]
 """A record, and its line in the file."""

@@ -8,16 +8,16 @@ could change the verdict (``unknown_fields``).
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
-from harness.checkers.histories.events import frozen
-from harness.checkers.histories.field_inference import infer_fields
-from harness.checkers.histories.fields import EVENT_TYPES, Fields, normalize_name, note_unused
-from harness.checkers.histories.flatten import flatten_records, is_flat
-from harness.checkers.histories.pairing import Block, in_blocks
-from harness.checkers.histories.record_events import RecordReader
-from harness.checkers.histories.record_times import Row
-from harness.checkers.histories.task import ReadTask
-from harness.checkers.histories.unknown_fields import reject_ambiguous_fields
 from harness.checkers.linearizability.registers import is_transaction
+from harness.foreign.histories.events import frozen
+from harness.foreign.histories.field_inference import infer_fields
+from harness.foreign.histories.fields import EVENT_TYPES, Fields, normalize_name, note_unused
+from harness.foreign.histories.flatten import flatten_records, is_flat
+from harness.foreign.histories.pairing import Block, in_blocks
+from harness.foreign.histories.record_events import RecordReader
+from harness.foreign.histories.record_times import Row
+from harness.foreign.histories.task import ReadTask
+from harness.foreign.histories.unknown_fields import reject_ambiguous_fields
 
 SAMPLE_RECORDS = 5000
 """The roles of fields are inferred from this many records, and from every later one that has a new field."""

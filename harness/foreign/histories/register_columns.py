@@ -12,9 +12,9 @@ from typing import Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from harness.checkers.histories.events import Event
 from harness.checkers.linearizability.history import UNKNOWN, History, Op
 from harness.checkers.linearizability.zones import NEVER, READ, WRITE, Columns, Ints
+from harness.foreign.histories.events import Event
 
 _INVOKE, _OK, _FAIL, _INFO = range(4)
 _TYPES = {"invoke": _INVOKE, "ok": _OK, "fail": _FAIL, "info": _INFO}

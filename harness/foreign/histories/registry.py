@@ -5,11 +5,11 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import BinaryIO, NamedTuple
 
-from harness.checkers.histories import etcd_report, jepsen_edn, jepsen_log, native, prefixed, table
-from harness.checkers.histories.events import Fails
-from harness.checkers.histories.json_records import PYTHON_LITERAL
-from harness.checkers.histories.pairing import Block
-from harness.checkers.histories.task import ReadTask
+from harness.foreign.histories import etcd_report, jepsen_edn, jepsen_log, native, prefixed, table
+from harness.foreign.histories.events import Fails
+from harness.foreign.histories.json_records import PYTHON_LITERAL
+from harness.foreign.histories.pairing import Block
+from harness.foreign.histories.task import ReadTask
 
 
 class Format(NamedTuple):

@@ -21,14 +21,14 @@ and "seen". ``f`` is the operation's function. The ``STATUS_FUNCTIONS`` (writes,
 
 from typing import Any, NamedTuple
 
-from harness.checkers.histories.events import frozen, is_literal
-from harness.checkers.histories.fields import Fields
-from harness.checkers.histories.outcomes import BY_SPECIFICITY, Outcome, is_flag, none_if_blank
-from harness.checkers.histories.result_values import ResultValues
-from harness.checkers.histories.status_fields import STATUS_FUNCTIONS, Record, StatusFields
-from harness.checkers.histories.task import ReadTask
-from harness.checkers.histories.unknown_fields import ask_for_role
 from harness.checkers.linearizability.history import UNKNOWN
+from harness.foreign.histories.events import frozen, is_literal
+from harness.foreign.histories.fields import Fields
+from harness.foreign.histories.outcomes import BY_SPECIFICITY, Outcome, is_flag, none_if_blank
+from harness.foreign.histories.result_values import ResultValues
+from harness.foreign.histories.status_fields import STATUS_FUNCTIONS, Record, StatusFields
+from harness.foreign.histories.task import ReadTask
+from harness.foreign.histories.unknown_fields import ask_for_role
 
 
 class Reply(NamedTuple):

@@ -19,11 +19,11 @@ The *changes* are the ``STATUS_FUNCTIONS``, such as write and delete, which retu
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from harness.checkers.histories.events import is_literal
-from harness.checkers.histories.fields import Fields
-from harness.checkers.histories.outcomes import Outcome, is_flag, is_http_status, outcome_of
-from harness.checkers.histories.status_fields import STATUS_FUNCTIONS, Record
-from harness.checkers.histories.unknown_fields import MAX_STATUS_VALUES
+from harness.foreign.histories.events import is_literal
+from harness.foreign.histories.fields import Fields
+from harness.foreign.histories.outcomes import Outcome, is_flag, is_http_status, outcome_of
+from harness.foreign.histories.status_fields import STATUS_FUNCTIONS, Record
+from harness.foreign.histories.unknown_fields import MAX_STATUS_VALUES
 
 _FLAG_FUNCTIONS = frozenset({*STATUS_FUNCTIONS, "acquire", "release"})
 """These return true or false for their success."""

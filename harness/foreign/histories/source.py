@@ -13,9 +13,9 @@ from functools import partial
 from pathlib import Path, PurePosixPath
 from typing import Any, Self
 
-from harness.checkers.histories.events import FormatError
-from harness.checkers.histories.limits import expect_file_size, expect_unpacked_size
-from harness.checkers.histories.text_file import DAMAGE_ERRORS, Part
+from harness.foreign.histories.events import FormatError
+from harness.foreign.histories.limits import expect_file_size, expect_unpacked_size
+from harness.foreign.histories.text_file import DAMAGE_ERRORS, Part
 
 JEPSEN_BINARY = b"JEPSEN"
 """The magic number of Jepsen's binary file, test.jepsen."""

@@ -12,11 +12,11 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from harness.checkers.histories.events import FormatError
-from harness.checkers.histories.fields import Fields
-from harness.checkers.histories.outcomes import Outcome, is_http_status, none_if_blank, outcome_of
-from harness.checkers.histories.task import ReadTask
-from harness.checkers.histories.unknown_fields import WRITES
+from harness.foreign.histories.events import FormatError
+from harness.foreign.histories.fields import Fields
+from harness.foreign.histories.outcomes import Outcome, is_http_status, none_if_blank, outcome_of
+from harness.foreign.histories.task import ReadTask
+from harness.foreign.histories.unknown_fields import WRITES
 
 Record = Mapping[str, Any]
 STATUS_FUNCTIONS = WRITES | {"delete", "cas"}

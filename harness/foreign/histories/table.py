@@ -11,14 +11,14 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import BinaryIO, NamedTuple
 
-from harness.checkers.histories import records
-from harness.checkers.histories.cells import TableRow, cell_value, restore_significant_spellings
-from harness.checkers.histories.events import decode_utf8
-from harness.checkers.histories.fields import ROLES, without_unit
-from harness.checkers.histories.outcomes import NULL_WORDS
-from harness.checkers.histories.pairing import Block
-from harness.checkers.histories.task import ReadTask
-from harness.checkers.histories.times import UNITS
+from harness.foreign.histories import records
+from harness.foreign.histories.cells import TableRow, cell_value, restore_significant_spellings
+from harness.foreign.histories.events import decode_utf8
+from harness.foreign.histories.fields import ROLES, without_unit
+from harness.foreign.histories.outcomes import NULL_WORDS
+from harness.foreign.histories.pairing import Block
+from harness.foreign.histories.task import ReadTask
+from harness.foreign.histories.times import UNITS
 
 SEPARATORS = (",", ";", "\t", "|")
 MAX_HEADER_LINE = 30

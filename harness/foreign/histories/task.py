@@ -7,9 +7,9 @@ from typing import Any, BinaryIO
 
 import msgspec
 
-from harness.checkers.histories.events import Fails, FormatError, FunctionNames, LiteralNames, NeedsGeneralReader
-from harness.checkers.histories.pairing import Block, Clock
-from harness.checkers.histories.times import to_ns
+from harness.foreign.histories.events import Fails, FormatError, FunctionNames, LiteralNames, NeedsGeneralReader
+from harness.foreign.histories.pairing import Block, Clock
+from harness.foreign.histories.times import to_ns
 
 
 class ReadTask(msgspec.Struct):

@@ -20,9 +20,9 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import IO, Any, BinaryIO, cast
 
-from harness.checkers.histories.events import FormatError
-from harness.checkers.histories.limits import MAX_LINE_BYTES, expect_unpacked_size, expect_within_limits
-from harness.temporary import TemporaryDirectory
+from harness.foreign.histories.events import FormatError
+from harness.foreign.histories.limits import MAX_LINE_BYTES, expect_unpacked_size, expect_within_limits
+from harness.host.temporary import TemporaryDirectory
 
 HEAD_BYTES = 1 << 16
 """How many bytes are inspected to detect the format."""

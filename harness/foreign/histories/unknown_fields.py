@@ -15,12 +15,12 @@ import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from harness.checkers.histories.events import AmbiguousField, frozen
-from harness.checkers.histories.fields import Fields, is_context
-from harness.checkers.histories.outcomes import is_flag, none_if_blank, outcome_of
-from harness.checkers.histories.task import ReadTask
 from harness.checkers.linearizability.history import Truth, show_value
 from harness.checkers.linearizability.registers import is_transaction
+from harness.foreign.histories.events import AmbiguousField, frozen
+from harness.foreign.histories.fields import Fields, is_context
+from harness.foreign.histories.outcomes import is_flag, none_if_blank, outcome_of
+from harness.foreign.histories.task import ReadTask
 
 WRITES = frozenset({"write", "append", "add", "enqueue"})
 """Functions that need a value."""

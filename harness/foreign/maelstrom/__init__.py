@@ -1,1 +1,1 @@
-"""The Maelstrom protocol: messages, services and settings. ``harness/backends/maelstrom`` runs the processes."""
+"""The Maelstrom protocol: messages, services and settings. ``harness/foreign/maelstrom/backend`` runs the processes."""

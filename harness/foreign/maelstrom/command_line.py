@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 
 from harness.errors import UserError
-from harness.maelstrom.messages import SERVICES
+from harness.foreign.maelstrom.messages import SERVICES
 
 DEFAULT_NODES = 5
 LONG_DASHES = "–—−"

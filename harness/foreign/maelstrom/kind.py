@@ -2,11 +2,11 @@
 
 from collections.abc import Sequence
 
-from harness.systems.kind import AnyProgram
+from harness.programs.kind import AnyProgram
 lazy from harness.checkers import registry
-lazy from harness.checkers.blackbox import protocol
 lazy from harness.checkers.case import Case
 lazy from harness.checkers.recorded import missed_targets
+lazy from harness.foreign.maelstrom import protocol
 lazy from harness.record.results import CheckResult
 lazy from harness.workloads.workload import Workload
 

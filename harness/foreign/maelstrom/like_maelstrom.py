@@ -16,7 +16,6 @@ from typing import Any
 
 import msgspec
 
-from harness.checkers.blackbox.facts import note, notes
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.linearizability.check import check
@@ -29,8 +28,9 @@ from harness.checkers.transactions.check import check_level
 from harness.checkers.transactions.dependencies import dependencies
 from harness.checkers.transactions.levels import READ_UNCOMMITTED
 from harness.checkers.transactions.uncommitted import violation
-from harness.maelstrom.messages import BAD_LINES
-from harness.maelstrom.setting import read_setting
+from harness.foreign.maelstrom.messages import BAD_LINES
+from harness.foreign.maelstrom.setting import read_setting
+from harness.programs.checks.facts import note, notes
 from harness.record.results import Results, Verdict
 from harness.record.rows import RecordedRun
 from harness.stored.plans import load_plan

@@ -15,10 +15,11 @@ from msgspec.structs import replace
 from harness.backends.contract import BackendError
 from harness.backends.probe.abilities import require_virtual_time
 from harness.backends.registry import BACKENDS
-from harness.backends.virtual.fingerprint import file_hashes
-from harness.backends.virtual.messages import BOOT_NS, Descriptor, Setup
-from harness.backends.virtual.nodes import inherited_environment
-from harness.backends.virtual.tracer_handle import Tracer
+from harness.host.temporary import TemporaryDirectory, keep_temporary_directories_in
+from harness.programs.virtual.fingerprint import file_hashes
+from harness.programs.virtual.messages import BOOT_NS, Descriptor, Setup
+from harness.programs.virtual.nodes import inherited_environment
+from harness.programs.virtual.tracer_handle import Tracer
 from harness.record import assertions
 from harness.record.rows import RowWriter
 from harness.record.store import write_plan
@@ -27,11 +28,15 @@ from harness.stored.plans import load_plan
 from harness.system_kind import kind_for
 from harness.systems.loading.from_plan import system_used
 from harness.systems.programs import search_path
-from harness.temporary import TemporaryDirectory, keep_temporary_directories_in
 from nemesis.plan import SECOND, Plan, decode_plan, encode_plan
 from paxos_impl.ipc.seq_queue import SeqQueue
 
-PRELOADED = (__name__, "harness.runs.black_box", "harness.backends.maelstrom.host", "harness.maelstrom.kind")
+PRELOADED = (
+    __name__,
+    "harness.programs.black_box",
+    "harness.foreign.maelstrom.backend.host",
+    "harness.foreign.maelstrom.kind",
+)
 """Modules that are imported before tracing begins."""
 SHORT_PARENT = Path("/tmp")
 """The run's sockets need short paths, whose length must be the same in every replay."""

@@ -12,10 +12,10 @@ import re
 from collections import Counter
 from collections.abc import Iterable
 
-from harness.checkers.blackbox.facts import notes
 from harness.checkers.calls import Call
 from harness.checkers.case import Case, conclude
-from harness.maelstrom.messages import BAD_LINES
+from harness.foreign.maelstrom.messages import BAD_LINES
+from harness.programs.checks.facts import notes
 from harness.record.log_lines import last_lines
 from harness.record.results import CheckResult, Coverage, Violation
 

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 import msgspec
 
 from harness.errors import UserError
-from harness.maelstrom.topology import TOPOLOGIES
+from harness.foreign.maelstrom.topology import TOPOLOGIES
 
 LATENCIES = ("constant", "uniform", "exponential")
 DEFAULTS = {"topology": "grid", "latency": "0", "latency-dist": "constant", "log-net": "no", "one-mistake": "no"}

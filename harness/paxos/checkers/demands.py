@@ -3,7 +3,8 @@
 from harness.checkers.case import Case
 from harness.checkers.properties import Demand, Demands, beyond_model, checked_by, not_applicable
 from harness.checkers.recorded import linearizable
-from harness.paxos.checkers import agreement, crashes, durability, invariants, liveness, validity, witness
+from harness.paxos.checkers import crashes, durability, invariants, liveness, validity, witness
+from harness.paxos.checkers import learned_slots as agreement
 
 
 def paxos_demands(case: Case) -> Demands:

@@ -18,7 +18,8 @@ from harness.checkers.case import Case
 from harness.checkers.coverage import all_of, derive_verdict
 from harness.checkers.properties import decide, why_inconclusive
 from harness.checkers.recorded import linearizable
-from harness.paxos.checkers import agreement, crashes, invariants
+from harness.paxos.checkers import crashes, invariants
+from harness.paxos.checkers import learned_slots as agreement
 from harness.paxos.checkers.demands import paxos_demands
 from harness.paxos.checkers.registry import SIMULATED
 from harness.paxos.checkers.violations import problems_as_violations

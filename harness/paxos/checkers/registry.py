@@ -11,7 +11,6 @@ from harness.checkers.case import Case
 from harness.checkers.recorded import linearizable
 from harness.checkers.registry import EVERY_SYSTEM, Check, entries, run_all
 from harness.paxos.checkers import (
-    agreement,
     applied_order,
     completeness,
     crashes,
@@ -24,6 +23,7 @@ from harness.paxos.checkers import (
     validity,
     witness,
 )
+from harness.paxos.checkers import learned_slots as agreement
 from harness.record.results import CheckResult
 
 MODULES = (

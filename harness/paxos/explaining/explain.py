@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from harness.errors import UserError
 from harness.failures.explaining.explain import MAX_LINES
 from harness.failures.reproducing.runner import HANG_S
+from harness.host.time_limit import Hang, time_limit
 from harness.paxos.explaining.account import Account
 from harness.paxos.explaining.journal import Action, Journal
 from harness.paxos.explaining.recorded_crash import recorded_crash
@@ -27,8 +28,7 @@ from harness.paxos.explaining.source import excerpts, with_file_names
 from harness.record.explanation import Event, Explanation
 from harness.record.results import Violation, leading_violation, read_results
 from harness.record.store import read_environment
-from harness.time_limit import Hang, time_limit
-from harness.workers.deadline import seconds_left
+from harness.runs.workers.deadline import seconds_left
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import Symptom
 from reports.loading import load

@@ -1,6 +1,6 @@
 """Where an agent on a real process crashed, from the traceback in its log."""
 
-from harness.findings.python_tracebacks import last_raised
+from harness.failures.findings.python_tracebacks import last_raised
 from harness.paxos.explaining.account import Account
 from harness.paxos.explaining.source import frame_in, place
 from harness.record.explanation import Event

@@ -54,9 +54,9 @@ _TOURS = {
     "separate roles": requests.CheckTour(requests.SEPARATE_ROLES, is_large=True, snapshot_every=40),
 }
 
-_TCP = ("paxos_impl/process/tcp/", "paxos_impl/__main__.py")
-_LIBRARY_API = ("paxos_impl/process/clients/", "paxos_impl/process/cluster.py", "paxos_impl/settings.py")
-_PROCESS_BACKEND = ("harness/ipc/", "harness/paxos/backends/processes/")
+_TCP = ("paxos_impl/library/tcp/", "paxos_impl/__main__.py")
+_LIBRARY_API = ("paxos_impl/library/clients/", "paxos_impl/library/cluster.py", "paxos_impl/settings.py")
+_PROCESS_BACKEND = ("harness/host/", "harness/paxos/backends/processes/")
 _REAL_ONLY = ("paxos_impl/process/", "paxos_impl/ipc/", *_TCP, *_LIBRARY_API, *_PROCESS_BACKEND)
 
 

@@ -19,6 +19,7 @@ from msgspec.structs import replace
 
 from harness.api.listener import Listener
 from harness.errors import UserError
+from harness.host.temporary import TemporaryDirectory, remove_leftovers
 from harness.paxos.gate import arms, sources
 from harness.paxos.gate.cost_schedule import CostSchedule
 from harness.paxos.gate.evidence import keep
@@ -57,7 +58,6 @@ from harness.regression.repository import Commit, Repository
 from harness.regression.result import Broken, Comparison, GateResult
 from harness.regression.samples import Sample
 from harness.regression.seeds import seed_of
-from harness.temporary import TemporaryDirectory, remove_leftovers
 from harness.text.lists import joined
 
 # Shares of the budget. What a stage does not need goes to the last search.

@@ -14,7 +14,7 @@ _AGREEMENT_TESTS = f"{SYSTEM_TESTS}agreement/"
 _RULE_TESTS = f"{SYSTEM_TESTS}rules/"
 _TESTS_OF_FAULTS = "tests/harness/backends/observers/"
 _APPLIES_FAULTS = ("nemesis/", "harness/backends/", "harness/paxos/backends/processes/")
-_OWN_PAXOS_TESTS = ("tests/harness/consensus", "tests/harness/consensus/checkers")
+_OWN_PAXOS_TESTS = ("tests/harness/programs/consensus", "tests/harness/programs/consensus/checkers")
 _LEFT_OUT = ("tests/journeys/", f"{SYSTEM_TESTS}mutants/")
 
 
@@ -37,7 +37,7 @@ class NearestTests:
         return sorted(self._models, key=lambda test: (test in importing, mentions[test]), reverse=True)
 
     def models_of_own_paxos(self) -> list[str]:
-        return [test for test in self._models if "harness.consensus" in self._texts[test]]
+        return [test for test in self._models if "harness.programs.consensus" in self._texts[test]]
 
     def importing(self, tests: Iterable[str], files: Collection[str]) -> list[str]:
         return [test for test in tests if any(self._imports(test, PurePosixPath(file)) for file in files)]

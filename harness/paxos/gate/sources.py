@@ -22,21 +22,21 @@ ABOVE_RUNS = (
 )
 """What neither configures, hosts nor checks the system. A change there gets only its tests."""
 OWN_PAXOS_ONLY = (
-    "harness/consensus/",
-    "nemesis/strategies/consensus/",
+    "harness/programs/consensus/",
+    "harness/programs/consensus/strategy/",
     "nemesis/scheduling/episodes/",
 )
 """What only tests a user's Paxos. No run of the built-in one enters it."""
 OWN_PAXOS = (
     *OWN_PAXOS_ONLY,
-    "harness/checkers/learned_values.py",
+    "harness/checkers/agreement.py",
     "harness/checkers/printed_steps.py",
     "harness/record/step_fields.py",
     "nemesis/scheduling/chained_scheduler.py",
     "nemesis/triggers/printed_",
 )
 """A change there gets the planted mistakes of such programs."""
-_EXPLANATIONS = "harness/consensus/explaining/"
+_EXPLANATIONS = "harness/programs/consensus/explaining/"
 LIBRARY = (
     "paxos_impl/process/",
     "paxos_impl/library/",

@@ -20,7 +20,7 @@ from harness.errors import UserError
 from harness.paxos.mutation.state import Progress, Search
 from harness.paxos.mutation.summary import MatrixResult, summarise
 from harness.paxos.mutation.trial import Task, Trial, is_equivalent, run_trial, run_trial_apart
-from harness.workers.pool import Pool, WorkerDied, local_executor
+from harness.runs.workers.pool import Pool, WorkerDied, local_executor
 from paxos_impl.mutants.pairs import PAIRS
 from paxos_impl.mutants.registry import MutantError, all_mutants, find
 

@@ -21,13 +21,13 @@ from msgspec.structs import replace
 
 from harness.campaigns.tasks import LITTLE_MEMORY
 from harness.errors import HarnessFault
+from harness.host.time_limit import Hang, time_limit
 from harness.paxos.mutation.aim import PORTFOLIO, strategy_for
 from harness.paxos.mutation.override_calls import MethodCalls, counting, total
 from harness.paxos.strategies.message_orders import NAME as MESSAGE_ORDERS
 from harness.record.results import Violation
-from harness.time_limit import Hang, time_limit
-from harness.workers.pool import WorkerDied, call_in_new_worker
-from harness.workers.transfer import code_hash
+from harness.runs.workers.pool import WorkerDied, call_in_new_worker
+from harness.runs.workers.transfer import code_hash
 from nemesis.plan import Plan, decode_plan, encode_plan
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame

@@ -28,19 +28,6 @@ from typing import Any, Self
 
 from msgspec.structs import replace
 
-from harness.backends.boxes.children import ChildFaults
-from harness.backends.boxes.disk.plain_folder import STORE
-from harness.backends.boxes.disk.server import OPERATIONS
-from harness.backends.boxes.disk.size_limit import PlainFolders
-from harness.backends.boxes.disks import Disks
-from harness.backends.boxes.folders import Folders
-from harness.backends.boxes.group_traffic import relies_on_ipv6_loopback, undelivered_kinds
-from harness.backends.boxes.host import BoxHost
-from harness.backends.boxes.log_tap import why_untapped
-from harness.backends.boxes.members import BoxedNode
-from harness.backends.boxes.messages import ClockStarted, ListSites, NodeSetup, Request, ResetNetwork, Setup, Watch
-from harness.backends.boxes.node import write_files
-from harness.backends.boxes.starvation import StarvationMeter, ThreadTimes, thread_times, waits_for_disk
 from harness.backends.client_processes import ClientProcesses, Helper, pending_reports
 from harness.backends.contract import BackendError, BlackBoxBackend, CannotRun, Note, WatchedEvent
 from harness.backends.exits import EXIT_OUTPUT_LINES
@@ -56,13 +43,25 @@ from harness.backends.probe.abilities import abilities, require_boxes, why_no_vi
 from harness.backends.probe.advice import on_one_line
 from harness.backends.real_time import NO_MEMORY, NO_OPERATOR, Member, RealTimeBackend, Step
 from harness.backends.restored_files import RESTORATION
-from harness.clients.context import call_in_context
-from harness.clients.processes import replace_node, run_load, run_probe
 from harness.errors import HarnessFault, UserError
+from harness.programs.boxes.children import ChildFaults
+from harness.programs.boxes.disk.plain_folder import STORE
+from harness.programs.boxes.disk.server import OPERATIONS
+from harness.programs.boxes.disk.size_limit import PlainFolders
+from harness.programs.boxes.disks import Disks
+from harness.programs.boxes.folders import Folders
+from harness.programs.boxes.group_traffic import relies_on_ipv6_loopback, undelivered_kinds
+from harness.programs.boxes.host import BoxHost
+from harness.programs.boxes.log_tap import why_untapped
+from harness.programs.boxes.members import BoxedNode
+from harness.programs.boxes.messages import ClockStarted, ListSites, NodeSetup, Request, ResetNetwork, Setup, Watch
+from harness.programs.boxes.node import write_files
+from harness.programs.boxes.starvation import StarvationMeter, ThreadTimes, thread_times, waits_for_disk
+from harness.programs.clients.context import call_in_context
+from harness.programs.clients.processes import replace_node, run_load, run_probe
 from harness.record import assertions
-from harness.redaction.masking import PLACEHOLDER, Mask
+from harness.record.redaction.masking import PLACEHOLDER, Mask
 from harness.system_kind import kind_for
-from harness.systems.containers.images.signals import signal_name
 from harness.systems.launching.container import containers, hostnames
 from harness.systems.launching.node_command import make_cluster
 from harness.systems.launching.placement import first_to_start, machines_of
@@ -70,6 +69,7 @@ from harness.systems.loading.find import folder_of
 from harness.systems.loading.from_plan import system_of
 from harness.systems.loading.hooks import images_of, log_files_of
 from harness.systems.loading.secret_values import secrets_of
+from harness.systems.root_files.signals import signal_name
 from harness.systems.system import Cluster, Node, System, replaces_nodes
 from nemesis.backend_interface import AgentView, Evidence, LinkRule, NotSupported
 from nemesis.faults import KINDS, Parameter, beyond_disks, steps_as

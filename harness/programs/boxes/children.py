@@ -5,11 +5,11 @@ from contextlib import AbstractContextManager, suppress
 
 import psutil
 
-from harness.backends.boxes.members import BoxedNode
 from harness.backends.contract import Note
 from harness.backends.exits import KILL_NOTE
-from harness.ipc import procfs
-from harness.ipc.procfs import GONE
+from harness.host import procfs
+from harness.host.procfs import GONE
+from harness.programs.boxes.members import BoxedNode
 from nemesis.backend_interface import Evidence, Parameter
 from nemesis.faults.stutter import Stutter
 from nemesis.processes import ProcessFaults, Tree, Victim

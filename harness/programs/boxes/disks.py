@@ -8,9 +8,9 @@ import time
 from collections.abc import Container, Iterable, Iterator
 from contextlib import contextmanager, suppress
 
-from harness.backends.boxes.disk.control import CLOSE_S, MOMENTS, DiskControl, DiskGone
-from harness.backends.boxes.disk.size_limit import too_small
 from harness.backends.contract import WatchedEvent
+from harness.programs.boxes.disk.control import CLOSE_S, MOMENTS, DiskControl, DiskGone
+from harness.programs.boxes.disk.size_limit import too_small
 from nemesis.backend_interface import Evidence
 from nemesis.faults import Parameter, errors_at_exit, fault_counts, injected_errors
 from nemesis.faults.disks import Conditions, DiskCondition, DiskSteps

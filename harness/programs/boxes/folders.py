@@ -4,7 +4,7 @@ import re
 from pathlib import Path
 
 from harness.backends.isolation.leftovers import sanitize
-from harness.temporary import TemporaryDirectory
+from harness.host.temporary import TemporaryDirectory
 
 PLAIN_PATH = re.compile(r"[A-Za-z0-9_./+-]*")
 

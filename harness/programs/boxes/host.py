@@ -10,13 +10,13 @@ from typing import Protocol
 
 import psutil
 
-from harness.backends.boxes import messages
-from harness.backends.boxes.disks import Disks
-from harness.backends.boxes.members import BoxedNode
-from harness.backends.boxes.supervisor import Supervisor
 from harness.backends.client_processes import Helper
 from harness.backends.contract import BackendError, LimitReached, Note
 from harness.backends.exits import BUG_LINES, KILL_NOTE, check_not_killed, exit_evidence
+from harness.programs.boxes import messages
+from harness.programs.boxes.disks import Disks
+from harness.programs.boxes.members import BoxedNode
+from harness.programs.boxes.supervisor import Supervisor
 from harness.systems.launching.node_command import source_name
 from nemesis.backend_interface import Evidence
 from nemesis.processes import Tree

@@ -17,8 +17,8 @@ from collections.abc import Sequence
 from contextlib import suppress
 from socket import IPPROTO_TCP, IPPROTO_UDP
 
-from harness.backends.boxes.packets import Flow, Packet
 from harness.backends.open_files import TCP_LISTEN, local_endpoints
+from harness.programs.boxes.packets import Flow, Packet
 
 TABLES = {
     "tcp": (IPPROTO_TCP, socket.AF_INET),

@@ -13,13 +13,13 @@ from pathlib import Path
 import psutil
 from msgspec.structs import replace
 
-from harness.backends.boxes.messages import Program, RestartProcess, Start
 from harness.backends.contract import CannotRun
 from harness.backends.exits import EXIT_OUTPUT_LINES
 from harness.backends.isolation.image_root import ASSERTIONS
 from harness.backends.isolation.private_files import boot_id
 from harness.backends.real_time import Member
 from harness.errors import UserError
+from harness.programs.boxes.messages import Program, RestartProcess, Start
 from harness.record import assertions
 from harness.record.log_lines import last_lines
 from harness.record.unmasked_logs import unmasked

@@ -8,7 +8,7 @@ from typing import Literal
 import msgspec
 
 from harness.backends.restored_files import Restoration
-from harness.systems.containers.images.root import Root
+from harness.systems.root_files.root import Root
 from nemesis.triggers.sites import Sighting
 
 Role = Literal["node", "process", "helper", "switch", "disk", "exec"]

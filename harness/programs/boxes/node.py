@@ -18,20 +18,20 @@ from contextlib import suppress
 from multiprocessing.connection import wait as wait_readable
 from pathlib import Path
 
-from harness.backends.boxes import messages
-from harness.backends.boxes.messages import Notice, Program, Setup, Start
-from harness.backends.boxes.socket_calls import MULTICAST_TTL, RelayConnection
-from harness.backends.boxes.sync_calls import forward_syncs, handle_in_thread, sync_disk
 from harness.backends.exits import CRASHES, shell_code
 from harness.backends.isolation import namespaces
 from harness.backends.isolation.image_root import ASSERTIONS, UnusablePath, enter_image, mount_volumes
 from harness.backends.isolation.namespaces import Mount, Space
 from harness.backends.isolation.private_files import make_private
 from harness.backends.launcher_protocol import receive_request
-from harness.ipc import procfs
-from harness.ipc.children import Children
+from harness.host import procfs
+from harness.host.children import Children
+from harness.programs.boxes import messages
+from harness.programs.boxes.messages import Notice, Program, Setup, Start
+from harness.programs.boxes.socket_calls import MULTICAST_TTL, RelayConnection
+from harness.programs.boxes.sync_calls import forward_syncs, handle_in_thread, sync_disk
 from harness.record import assertions
-from harness.systems.containers.images.paths import resolve_in
+from harness.systems.root_files.paths import resolve_in
 
 CANNOT_RUN = 127
 """The exit code of a program that could not be run, as in a shell."""

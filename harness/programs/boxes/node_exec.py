@@ -7,17 +7,17 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.backends.boxes.messages import Setup, Start
-from harness.backends.boxes.node import CANNOT_RUN, execute_program
-from harness.backends.boxes.sync_calls import forward_syncs, kill_behind_filter
 from harness.backends.exits import shell_code
 from harness.backends.isolation import namespaces
 from harness.backends.isolation.namespaces import Space
-from harness.ipc.syscalls import pidfd_open
+from harness.host.syscalls import pidfd_open
+from harness.programs.boxes.messages import Setup, Start
+from harness.programs.boxes.node import CANNOT_RUN, execute_program
+from harness.programs.boxes.sync_calls import forward_syncs, kill_behind_filter
 from harness.record import assertions
-from harness.systems.containers.images.accounts import find_account
-from harness.systems.containers.images.paths import resolve_in
 from harness.systems.node_exec import Channels
+from harness.systems.root_files.accounts import find_account
+from harness.systems.root_files.paths import resolve_in
 
 NODE_SPACES = Space.MOUNTS | Space.HOST_NAME | Space.IPC | Space.PROCESSES | Space.NETWORK
 

@@ -13,11 +13,11 @@ from pathlib import Path
 
 import msgspec
 
-from harness.backends.boxes.intercepted_calls import Call, Rule, intercept
-from harness.backends.unix_relay.places import ADDRESS_BYTES, Place, name_in
-from harness.backends.unix_relay.redirection import redirect
-from harness.ipc import procfs
-from harness.ipc.syscalls import pidfd_getfd, pidfd_open
+from harness.host import procfs
+from harness.host.syscalls import pidfd_getfd, pidfd_open
+from harness.programs.boxes.intercepted_calls import Call, Rule, intercept
+from harness.programs.unix_relay.places import ADDRESS_BYTES, Place, name_in
+from harness.programs.unix_relay.redirection import redirect
 from nemesis.faults.messages import CLIENTS
 
 ANSWER_S = 30.0

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 
-from harness.ipc import procfs
+from harness.host import procfs
 
 SAMPLE_NS = 500_000_000
 ThreadTimes = Mapping[str, tuple[int, int]]

@@ -3,7 +3,7 @@
 It consists of two processes, because only the children of the process that creates a pid namespace are inside it. The
 outer process waits, and the inner one is process 1 of the run. When the harness dies, even by SIGKILL, the kernel kills
 both, and with them every process in the namespace. Mounts and devices disappear with the last process.
-``KILLS=100 pytest tests/harness/backends/boxes/test_cleanup.py`` checks this by killing the harness at random moments.
+``KILLS=100 pytest tests/harness/programs/boxes/test_cleanup.py`` checks this by killing the harness at random moments.
 
 The children are a server for each disk, the *switch* that applies link faults, an *init* for each running node
 (``node.py``), and *helpers*, which run the harness's code in the clients' box. ``messages.py`` defines the requests
@@ -27,17 +27,6 @@ from pathlib import Path
 
 import msgspec
 
-from harness.backends.boxes import messages
-from harness.backends.boxes.assertion_files import AssertionFiles
-from harness.backends.boxes.cables import Cables
-from harness.backends.boxes.disk.mount import mount as mount_disk
-from harness.backends.boxes.disk.server import serve
-from harness.backends.boxes.localhost import SharedLocalhost, announce_box
-from harness.backends.boxes.log_tap import LogTap
-from harness.backends.boxes.messages import Notice, Program, Request, RestartProcess, Role, Setup, Start
-from harness.backends.boxes.node import close_all_but, mount_processes, run_node
-from harness.backends.boxes.node_exec import run_in_node
-from harness.backends.boxes.socket_calls import redirect_to_relay
 from harness.backends.host_names import hosts_lines
 from harness.backends.isolation import namespaces, network
 from harness.backends.isolation.confinement import ClientFiles, confine
@@ -51,12 +40,23 @@ from harness.backends.output import NodeOutput, open_streams
 from harness.backends.output_limit import prints_too_much
 from harness.backends.restoring_mounts import restore_files
 from harness.errors import HarnessFault
-from harness.ipc.children import Children, print_to
-from harness.ipc.syscalls import pidfd_open
+from harness.host.children import Children, print_to
+from harness.host.syscalls import pidfd_open
+from harness.programs.boxes import messages
+from harness.programs.boxes.assertion_files import AssertionFiles
+from harness.programs.boxes.cables import Cables
+from harness.programs.boxes.disk.mount import mount as mount_disk
+from harness.programs.boxes.disk.server import serve
+from harness.programs.boxes.localhost import SharedLocalhost, announce_box
+from harness.programs.boxes.log_tap import LogTap
+from harness.programs.boxes.messages import Notice, Program, Request, RestartProcess, Role, Setup, Start
+from harness.programs.boxes.node import close_all_but, mount_processes, run_node
+from harness.programs.boxes.node_exec import run_in_node
+from harness.programs.boxes.socket_calls import redirect_to_relay
 from harness.record import assertions
+from harness.record.redaction.masking import Mask, secrets_of_program
+from harness.record.redaction.secret_files import secrets_in_texts
 from harness.record.unmasked_logs import private_directories
-from harness.redaction.masking import Mask, secrets_of_program
-from harness.redaction.secret_files import secrets_in_texts
 from harness.systems import node_exec
 from nemesis.triggers.sites import SIGHTINGS_PER_MESSAGE, SiteWatcher
 from paxos_impl.ipc.seq_queue import SeqQueue
@@ -278,7 +278,7 @@ class _Server:
         announcements: socket.socket | None,
         arrivals: socket.socket | None,
     ) -> int:
-        from harness.backends.boxes.switch import Switch
+        from harness.programs.boxes.switch import Switch
 
         addresses = {node_setup.address: number for number, node_setup in enumerate(self._setup.nodes)}
         control = SeqQueue.from_fd(os.dup(queue))

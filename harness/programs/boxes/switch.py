@@ -19,13 +19,13 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
-from harness.backends.boxes.cables import Cables
-from harness.backends.boxes.localhost import GRACE_NS, SharedLocalhost
-from harness.backends.boxes.packets import Packet
-from harness.backends.boxes.resets import carries_tcp_data, resets_for
-from harness.backends.boxes.unix_links import UnixLinks
 from harness.backends.isolation.network import CLIENTS_ADDRESS, MTU_BYTES
 from harness.backends.link_proxy import LinkProxy, answer_frames
+from harness.programs.boxes.cables import Cables
+from harness.programs.boxes.localhost import GRACE_NS, SharedLocalhost
+from harness.programs.boxes.packets import Packet
+from harness.programs.boxes.resets import carries_tcp_data, resets_for
+from harness.programs.boxes.unix_links import UnixLinks
 from nemesis.faults.messages import CLIENTS, Link
 from paxos_impl.ipc.frames import decode_control
 from paxos_impl.ipc.seq_queue import SeqQueue

@@ -17,8 +17,8 @@ from collections.abc import Callable, Sequence
 from functools import cache
 from pathlib import Path
 
-from harness.backends.boxes.disk.protocol import SYNC_ALL
-from harness.backends.boxes.intercepted_calls import Call, Rule, answer, intercept
+from harness.programs.boxes.disk.protocol import SYNC_ALL
+from harness.programs.boxes.intercepted_calls import Call, Rule, answer, intercept
 
 _SIGNAL_ARGUMENTS = {"kill": 1, "tgkill": 2}
 _libc = ctypes.CDLL(None, use_errno=True)

@@ -10,12 +10,12 @@ from functools import partial
 
 import msgspec
 
-from harness.backends.boxes.intercepted_calls import answer
-from harness.backends.boxes.socket_calls import CLIENT_RULES, Arrival, Bind
 from harness.backends.link_proxy import LinkProxy
-from harness.backends.unix_relay.lanes import Action
-from harness.backends.unix_relay.places import Place
-from harness.backends.unix_relay.relay import UnixRelay
+from harness.programs.boxes.intercepted_calls import answer
+from harness.programs.boxes.socket_calls import CLIENT_RULES, Arrival, Bind
+from harness.programs.unix_relay.lanes import Action
+from harness.programs.unix_relay.places import Place
+from harness.programs.unix_relay.relay import UnixRelay
 from nemesis.faults.messages import CLIENTS, Link
 
 REQUEST_BYTES = 1 << 14

@@ -17,9 +17,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from harness.checkers.blackbox.disk_faults import DISK_ERROR, io_errors, met_io_error
 from harness.checkers.case import Case, conclude
 from harness.checkers.recording import Recording, shortened
+from harness.programs.checks.disk_faults import DISK_ERROR, io_errors, met_io_error
 from harness.record.assertions import FOLDER, KEY, PARTS_MAX, Assertion, parse, recorded_lines, truncated
 from harness.record.excuses import Excuse, notable
 from harness.record.log_lines import LogLine

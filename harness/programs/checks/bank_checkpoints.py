@@ -10,8 +10,8 @@ from collections.abc import Iterable, Sequence
 from itertools import accumulate
 from typing import NamedTuple
 
-from harness.checkers.blackbox.transfer_sums import Amounts, Transfer, minus, plus
 from harness.checkers.calls import Call
+from harness.programs.checks.transfer_sums import Amounts, Transfer, minus, plus
 from harness.record.rows import NO_NODE
 
 BALANCES_PER_PROOF = 4

@@ -16,8 +16,8 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
-from harness.checkers.blackbox.bank_checkpoints import Proof, Reading, checkpoints_of
-from harness.checkers.blackbox.transfer_sums import Amounts, SubsetSums, Transfer, minus, negated
+from harness.programs.checks.bank_checkpoints import Proof, Reading, checkpoints_of
+from harness.programs.checks.transfer_sums import Amounts, SubsetSums, Transfer, minus, negated
 from harness.workloads.bank import SETTLING_S
 
 ROLLED_BACK = 10

@@ -8,9 +8,9 @@ from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterator
 
-from harness.checkers.blackbox.facts import note
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording
+from harness.programs.checks.facts import note
 from harness.record.excuses import Excuse
 from harness.record.periods import merged
 from harness.record.rows import Operation

@@ -5,12 +5,12 @@ Times count from the start of the load.
 
 from typing import NamedTuple
 
-from harness.checkers.blackbox.facts import CHILD_EXIT_NOTE, notes
-from harness.checkers.blackbox.last_words import ROUNDING_NS
 from harness.checkers.case import Case
 from harness.checkers.recording import Exit
-from harness.findings import uncaught_errors
-from harness.findings.uncaught_errors import Uncaught
+from harness.failures.findings import uncaught_errors
+from harness.failures.findings.uncaught_errors import Uncaught
+from harness.programs.checks.facts import CHILD_EXIT_NOTE, notes
+from harness.programs.checks.last_words import ROUNDING_NS
 from harness.record.log_lines import LogLine
 
 _LAST_WORDS_NS = 1_000_000_000

@@ -2,9 +2,9 @@
 
 from collections import Counter
 
-from harness.checkers.blackbox.calm_errors import calm_errors
 from harness.checkers.case import Case
 from harness.checkers.coverage import all_of
+from harness.programs.checks.calm_errors import calm_errors
 from harness.record.excuses import Excuse
 from harness.record.results import CheckResult, Verdict
 

@@ -11,11 +11,11 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox.facts import final_fault, final_rounds_ns
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.model import shown
 from harness.checkers.recording import Recording
+from harness.programs.checks.facts import final_fault, final_rounds_ns
 from harness.record.results import Violation
 from harness.text.times import instant
 from harness.workloads.answers import comparable

@@ -25,11 +25,16 @@ from itertools import chain, takewhile
 
 from msgspec.structs import replace
 
-from harness.abridging import abridged
-from harness.checkers.blackbox import not_formed, runtime_errors
-from harness.checkers.blackbox.child_exits import child_exits, fatal_error
-from harness.checkers.blackbox.excused_errors import rule_for_error
-from harness.checkers.blackbox.excused_exits import (
+from harness.checkers.case import Case, conclude
+from harness.checkers.coverage import all_of
+from harness.checkers.recording import Exit, Recording
+from harness.failures.findings import error_classes, uncaught_errors
+from harness.failures.findings.crash_output import QUOTED_CHARACTERS, CrashOutput
+from harness.failures.findings.symptoms import LAST_ERROR
+from harness.programs.checks import not_formed, runtime_errors
+from harness.programs.checks.child_exits import child_exits, fatal_error
+from harness.programs.checks.excused_errors import rule_for_error
+from harness.programs.checks.excused_exits import (
     CLEAN_CODES,
     CRASH_CODES,
     Stop,
@@ -44,7 +49,7 @@ from harness.checkers.blackbox.excused_exits import (
     was_cured_by_fault,
     was_hindered,
 )
-from harness.checkers.blackbox.facts import (
+from harness.programs.checks.facts import (
     SIGNAL_NOTE,
     node_of,
     notes,
@@ -53,18 +58,13 @@ from harness.checkers.blackbox.facts import (
     tested_logs,
     trusted,
 )
-from harness.checkers.blackbox.last_words import ROUNDING_NS, last_words
-from harness.checkers.blackbox.runtime_errors import Report
-from harness.checkers.case import Case, conclude
-from harness.checkers.coverage import all_of
-from harness.checkers.recording import Exit, Recording
-from harness.findings import error_classes, uncaught_errors
-from harness.findings.crash_output import QUOTED_CHARACTERS, CrashOutput
-from harness.findings.symptoms import LAST_ERROR
+from harness.programs.checks.last_words import ROUNDING_NS, last_words
+from harness.programs.checks.runtime_errors import Report
 from harness.record.excuses import UNCONFIRMED_EXIT, Excuse, notable, voiding
 from harness.record.log_lines import LogLine
 from harness.record.results import CheckResult, Verdict, Violation
 from harness.record.rows import FaultEvent
+from harness.text.abridging import abridged
 from harness.text.masking import masked
 from harness.text.times import instant
 from nemesis.faults import Trait, has_trait

@@ -12,9 +12,9 @@ import math
 import re
 from collections.abc import Collection
 
-from harness.checkers.blackbox.disk_faults import DiskFault, damages
-from harness.checkers.blackbox.facts import first_write_ns, node_of, note, removals, restarts, starts, verifications
 from harness.checkers.case import Case
+from harness.programs.checks.disk_faults import DiskFault, damages
+from harness.programs.checks.facts import first_write_ns, node_of, note, removals, restarts, starts, verifications
 from harness.systems.loading.declared import QUORUM_NOTE
 from nemesis.recovery.verification import PASSED
 from nemesis.tolerance.damaged_nodes import was_replaced

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator, Sequence
 
-from harness.checkers.blackbox.facts import note
 from harness.checkers.case import Case
+from harness.programs.checks.facts import note
 from harness.record.excuses import DATA_ELSEWHERE, Excuse
 from harness.record.results import FaultResult
 from nemesis.faults import KindsWhere, Trait

@@ -4,9 +4,9 @@ It is no violation, because the harness knows neither the system's capacity nor 
 that the noise of a real machine stays inside them.
 """
 
-from harness.checkers.blackbox.facts import note
 from harness.checkers.case import Case
 from harness.checkers.outages.service_return import Comparison, Goal, compare_service, conclusion
+from harness.programs.checks.facts import note
 from harness.record.excuses import Excuse, notable
 from harness.record.outage_causes import HOST_STALLS
 from harness.record.periods import merged, split, total_ns

@@ -1,12 +1,12 @@
 """Which properties a run of any program must show, given what its system file declares."""
 
-from harness.checkers.blackbox import crashes, eventually, log_agreement, lost_writes, recovery
-from harness.checkers.blackbox.facts import declared, note, tested_nodes
-from harness.checkers.blackbox.read_series import NOTE as LAGGING_READS_NOTE
 from harness.checkers.case import Case
 from harness.checkers.consistency.check import NAME as WEAK_CONSISTENCY
 from harness.checkers.linearizability.outcome import NAME as LINEARIZABILITY
 from harness.checkers.properties import Demand, Demands, checked_by, not_applicable
+from harness.programs.checks import crashes, eventually, log_agreement, lost_writes, recovery
+from harness.programs.checks.facts import declared, note, tested_nodes
+from harness.programs.checks.read_series import NOTE as LAGGING_READS_NOTE
 
 MODEL_CHECKS = (LINEARIZABILITY, WEAK_CONSISTENCY)
 """The check of the workload's model has one of these names."""

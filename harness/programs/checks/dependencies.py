@@ -9,20 +9,20 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.abridging import abridged
-from harness.checkers.blackbox import not_formed, runtime_errors
-from harness.checkers.blackbox.crashes import LOOP_NOTE, last_output, requested_exits
-from harness.checkers.blackbox.data_elsewhere import DISK_FAULTS
-from harness.checkers.blackbox.excused_exits import CRASH_CODES
-from harness.checkers.blackbox.facts import SIGNAL_NOTE, note, restarts, shutdown_ns, tested_logs, trusted
-from harness.checkers.blackbox.last_words import last_words
 from harness.checkers.case import Case
 from harness.checkers.coverage import all_of
 from harness.checkers.recording import Exit, Recording
-from harness.findings.crash_output import QUOTED_CHARACTERS
+from harness.failures.findings.crash_output import QUOTED_CHARACTERS
+from harness.programs.checks import not_formed, runtime_errors
+from harness.programs.checks.crashes import LOOP_NOTE, last_output, requested_exits
+from harness.programs.checks.data_elsewhere import DISK_FAULTS
+from harness.programs.checks.excused_exits import CRASH_CODES
+from harness.programs.checks.facts import SIGNAL_NOTE, note, restarts, shutdown_ns, tested_logs, trusted
+from harness.programs.checks.last_words import last_words
 from harness.record.excuses import BROKEN_DEPENDENCY, Excuse
 from harness.record.results import CheckResult, Verdict, Violation, times_ns
 from harness.systems.loading.declared import SILENT_NOTE
+from harness.text.abridging import abridged
 from harness.text.lists import joined
 from harness.text.times import instant
 from nemesis.faults import KINDS

@@ -8,8 +8,8 @@ import re
 from collections.abc import Collection, Iterator
 from typing import Any, NamedTuple
 
-from harness.checkers.blackbox.facts import IO_ERRORS, LOSES_DATA, hits, node_of, notes, restarts
 from harness.checkers.case import Case
+from harness.programs.checks.facts import IO_ERRORS, LOSES_DATA, hits, node_of, notes, restarts
 from harness.record.rows import FaultEvent, joint_evidence
 from nemesis.faults import Trait, has_trait
 from nemesis.faults.disks import AFFECTED_CALLS, DISK_ERRORS, LAST_ERROR

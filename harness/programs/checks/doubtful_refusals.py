@@ -8,10 +8,10 @@ import math
 from collections.abc import Iterator
 from itertools import dropwhile, pairwise
 
-from harness.checkers.blackbox.facts import final_fault, left_broken, restarts
-from harness.checkers.blackbox.lasting_outages import absences
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
+from harness.programs.checks.facts import final_fault, left_broken, restarts
+from harness.programs.checks.lasting_outages import absences
 from harness.record.rows import REFUSED_OR_UNREACHED
 from harness.text.masking import masked
 

@@ -12,8 +12,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from harness.checkers.blackbox import consistency, read_series
 from harness.checkers.case import Case, conclude
+from harness.programs.checks import consistency, read_series
 from harness.record.excuses import Excuse
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.text.times import instant

@@ -7,13 +7,13 @@ import math
 from collections.abc import Iterator
 from weakref import WeakKeyDictionary
 
-from harness.checkers.blackbox.excused_exits import QUICK_START_NS, Stop, rule_for_stop
-from harness.checkers.blackbox.exposure import may_have_effect
-from harness.checkers.blackbox.facts import hits, node_of, note, ready_ns, shutdown_ns
-from harness.checkers.blackbox.last_words import ROUNDING_NS
 from harness.checkers.case import Case
-from harness.findings.error_classes import is_closed_by_peer
-from harness.findings.uncaught_errors import Link, Uncaught
+from harness.failures.findings.error_classes import is_closed_by_peer
+from harness.failures.findings.uncaught_errors import Link, Uncaught
+from harness.programs.checks.excused_exits import QUICK_START_NS, Stop, rule_for_stop
+from harness.programs.checks.exposure import may_have_effect
+from harness.programs.checks.facts import hits, node_of, note, ready_ns, shutdown_ns
+from harness.programs.checks.last_words import ROUNDING_NS
 from harness.record.arrivals import read_transmissions
 from harness.record.excuses import UNCONFIRMED_EXIT
 from harness.record.rows import NO_NODE, FaultEvent

@@ -12,9 +12,12 @@ from typing import NamedTuple
 
 import msgspec
 
-from harness.checkers.blackbox import damaged_disks, disk_faults, refused_disks, runtime_errors
-from harness.checkers.blackbox.exposure import SHUTDOWN_NS, Exposure, Reach
-from harness.checkers.blackbox.facts import (
+from harness.checkers.calls import Call
+from harness.checkers.case import Case
+from harness.failures.findings import python_tracebacks, uncaught_errors
+from harness.programs.checks import damaged_disks, disk_faults, refused_disks, runtime_errors
+from harness.programs.checks.exposure import SHUTDOWN_NS, Exposure, Reach
+from harness.programs.checks.facts import (
     EXIT_CAUSE,
     FIRST_BOOT,
     IO_ERRORS,
@@ -31,10 +34,7 @@ from harness.checkers.blackbox.facts import (
     shutdown_ns,
     verifications,
 )
-from harness.checkers.blackbox.last_words import ROUNDING_NS, last_words, without_routine
-from harness.checkers.calls import Call
-from harness.checkers.case import Case
-from harness.findings import python_tracebacks, uncaught_errors
+from harness.programs.checks.last_words import ROUNDING_NS, last_words, without_routine
 from harness.record.contacts import CONTACTS, Contacts
 from harness.record.excuses import UNCONFIRMED_EXIT
 from harness.record.log_lines import LogLine

@@ -2,10 +2,10 @@
 
 from collections.abc import Iterator
 
-from harness.checkers.blackbox.disk_faults import io_errors
-from harness.checkers.blackbox.facts import declared, notes, verifications
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording
+from harness.programs.checks.disk_faults import io_errors
+from harness.programs.checks.facts import declared, notes, verifications
 from harness.record.excuses import Excuse
 from harness.record.results import Violation
 from harness.record.rows import FaultEvent

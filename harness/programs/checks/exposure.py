@@ -8,8 +8,8 @@ import math
 from enum import IntEnum
 from typing import NamedTuple
 
-from harness.checkers.blackbox.facts import hits, node_of, restarts, trusted
 from harness.checkers.case import Case
+from harness.programs.checks.facts import hits, node_of, restarts, trusted
 from harness.record.contacts import LATE_NS, Connection, Contacts
 from harness.record.rows import FaultEvent, joint_evidence
 from nemesis.faults import KINDS, Trait, has_trait, kinds_with

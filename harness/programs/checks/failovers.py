@@ -10,10 +10,10 @@ from bisect import bisect_left
 from collections.abc import Sequence
 from itertools import pairwise
 
-from harness.checkers.blackbox.facts import declared, final_fault, note, notes, restarts, trusted
-from harness.checkers.blackbox.write_stalls import partial_outages
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording
+from harness.programs.checks.facts import declared, final_fault, note, notes, restarts, trusted
+from harness.programs.checks.write_stalls import partial_outages
 from harness.record.results import CheckResult, Coverage, Verdict
 from harness.record.rows import NO_NODE, UNPLANNED, FaultEvent
 from harness.text.times import planned_span, span

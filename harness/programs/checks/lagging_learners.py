@@ -7,11 +7,11 @@ from collections.abc import Iterator
 from itertools import takewhile
 from typing import NamedTuple
 
-from harness.checkers.blackbox.damaged_disks import lasting_damage
-from harness.checkers.blackbox.facts import left_broken, node_roles, removals, tested_nodes
-from harness.checkers.blackbox.logged_values import LoggedValues, node_of_learner, with_role
-from harness.checkers.blackbox.quiet_stalls import long_quiet_periods
 from harness.checkers.case import Case
+from harness.programs.checks.damaged_disks import lasting_damage
+from harness.programs.checks.facts import left_broken, node_roles, removals, tested_nodes
+from harness.programs.checks.logged_values import LoggedValues, node_of_learner, with_role
+from harness.programs.checks.quiet_stalls import long_quiet_periods
 
 
 class Lag(NamedTuple):

@@ -3,8 +3,8 @@
 A node can restart and fail again within a millisecond, so the time alone does not say which process printed a line.
 """
 
-from harness.checkers.blackbox.runtime_errors import has_low_level
 from harness.checkers.case import Case
+from harness.programs.checks.runtime_errors import has_low_level
 from harness.text.ansi import without_ansi
 from harness.text.masking import masked
 

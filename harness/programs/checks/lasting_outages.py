@@ -8,12 +8,12 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
-from harness.checkers.blackbox import failovers
-from harness.checkers.blackbox.damaged_disks import can_spare, lasting_damage
-from harness.checkers.blackbox.facts import EXIT_CAUSE, FIRST_BOOT, declared, node_of, note, notes, removals, restarts
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.recording import InjectedFault, Recording
+from harness.programs.checks import failovers
+from harness.programs.checks.damaged_disks import can_spare, lasting_damage
+from harness.programs.checks.facts import EXIT_CAUSE, FIRST_BOOT, declared, node_of, note, notes, removals, restarts
 from harness.record.excuses import Excuse, notable
 from harness.record.majority import without_majority
 from harness.record.periods import Period, merged, split

@@ -18,20 +18,6 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox.disk_faults import damages
-from harness.checkers.blackbox.facts import declared, node_roles, tested_logs, tested_nodes
-from harness.checkers.blackbox.lagging_learners import lags
-from harness.checkers.blackbox.logged_values import (
-    Claim,
-    LoggedValues,
-    claims_of,
-    has_agent,
-    has_value,
-    logged_values,
-    with_role,
-    without_uncertain,
-)
-from harness.checkers.blackbox.state_digests import MAX_VALUE_LENGTH, compare_digests
 from harness.checkers.case import MAX_VIOLATIONS, Case, conclude
 from harness.checkers.printed_steps import (
     cut_line_excuse,
@@ -44,6 +30,20 @@ from harness.checkers.printed_steps import (
 )
 from harness.checkers.recording import Recording, shortened
 from harness.checkers.withholding import withholding_excuse
+from harness.programs.checks.disk_faults import damages
+from harness.programs.checks.facts import declared, node_roles, tested_logs, tested_nodes
+from harness.programs.checks.lagging_learners import lags
+from harness.programs.checks.logged_values import (
+    Claim,
+    LoggedValues,
+    claims_of,
+    has_agent,
+    has_value,
+    logged_values,
+    with_role,
+    without_uncertain,
+)
+from harness.programs.checks.state_digests import MAX_VALUE_LENGTH, compare_digests
 from harness.record.excuses import RULES, STUCK_LEARNER, Excuse, in_one_run, notable
 from harness.record.line_matches import swallows_another
 from harness.record.log_format import LONGEST_WHOLE_LINE

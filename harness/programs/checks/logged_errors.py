@@ -6,12 +6,12 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from harness.abridging import abridged
-from harness.checkers.blackbox.facts import shutdown_ns, tested_logs
 from harness.checkers.case import Case
-from harness.findings.error_lines import HINT, LoggedError, error_at
+from harness.failures.findings.error_lines import HINT, LoggedError, error_at
+from harness.programs.checks.facts import shutdown_ns, tested_logs
 from harness.record.log_lines import LogFile, LogLine
 from harness.record.log_warnings import LogWarning, LogWarnings
+from harness.text.abridging import abridged
 
 LONGEST_EXAMPLE = 400
 

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from harness.checkers.learned_values import LearnedValues
+from harness.checkers.agreement import LearnedValues
 from harness.checkers.printed_steps import is_confirmed, must_differ
 from harness.record.log_lines import LogLine, Logs, Printed
 from harness.record.printed_text import captured, captured_numbers

@@ -11,14 +11,14 @@ from collections.abc import Sequence
 from itertools import chain, takewhile
 from typing import Any, NamedTuple
 
-from harness.checkers.blackbox.bank_checkpoints import Offsets, Reading, find_proofs
-from harness.checkers.blackbox.bank_periods import Disruption, Period, Periods
-from harness.checkers.blackbox.transfer_sums import Amounts, Transfer, minus, negated
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.linearizability.history import freeze
 from harness.checkers.linearizability.models.bank import balances
 from harness.checkers.recording import Recording
+from harness.programs.checks.bank_checkpoints import Offsets, Reading, find_proofs
+from harness.programs.checks.bank_periods import Disruption, Period, Periods
+from harness.programs.checks.transfer_sums import Amounts, Transfer, minus, negated
 from harness.record.results import Coverage, Violation
 from harness.text.masking import masked
 from nemesis.faults import Trait, kinds_with

@@ -26,23 +26,23 @@ from typing import Any, NamedTuple
 import msgspec
 
 from harness.checkers.anomalies.missed_writes import APPENDING_FUNCTIONS
-from harness.checkers.blackbox import lost_from_queues, lost_transactions, lost_transfers, lost_versions
-from harness.checkers.blackbox.facts import final_fault, final_reads_end_ns, final_rounds_ns, last_reads, note
 from harness.checkers.calls import Call
 from harness.checkers.case import Case, conclude
+from harness.checkers.consistency_levels import EVENTUAL, SEQUENTIAL, SESSION
 from harness.checkers.coverage import derive_verdict
 from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.models.fields import number
 from harness.checkers.linearizability.own.adapter import is_own
-from harness.consistency_levels import EVENTUAL, SEQUENTIAL, SESSION
-from harness.own_files import is_own_file
+from harness.programs.checks import lost_from_queues, lost_transactions, lost_transfers, lost_versions
+from harness.programs.checks.facts import final_fault, final_reads_end_ns, final_rounds_ns, last_reads, note
 from harness.record.availability import READS
 from harness.record.excuses import Excuse
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.systems.loading.from_plan import located_name
+from harness.systems.own_code.own_files import is_own_file
 from harness.text.times import span
 from harness.workloads.register import trial_key
-lazy from harness.checkers.blackbox import specified_durability
+lazy from harness.programs.servers.specifications.checking import specified_durability
 
 NAME = "durability"
 ABOUT = "Every acknowledged write is still there when all nodes are read after the final power loss."

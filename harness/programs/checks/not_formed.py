@@ -7,9 +7,9 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox.facts import node_of, notes
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording
+from harness.programs.checks.facts import node_of, notes
 from harness.record.results import Violation
 from harness.text.times import planned_span
 from nemesis.recovery.deadline import STARVED

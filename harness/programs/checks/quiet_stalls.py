@@ -9,12 +9,12 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
-from harness.checkers.blackbox.damaged_disks import lasting_damage
-from harness.checkers.blackbox.facts import declared, note, verifications
-from harness.checkers.blackbox.lasting_outages import LEAST_SERVING_PEERS, absences, serving
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.recording import InjectedFault, Recording
+from harness.programs.checks.damaged_disks import lasting_damage
+from harness.programs.checks.facts import declared, note, verifications
+from harness.programs.checks.lasting_outages import LEAST_SERVING_PEERS, absences, serving
 from harness.record.periods import Period, merged, split
 from harness.record.results import Violation
 from harness.text.times import instant, planned_span, span

@@ -9,9 +9,9 @@ from typing import Literal, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from harness.checkers.blackbox import consistency
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
+from harness.programs.checks import consistency
 from harness.record.results import Verdict, Violation
 
 FINAL_ROUND = "last_questions"

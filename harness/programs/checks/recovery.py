@@ -25,7 +25,9 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Any
 
-from harness.checkers.blackbox import (
+from harness.checkers.case import Case, conclude
+from harness.checkers.outages import service_return
+from harness.programs.checks import (
     damaged_disks,
     degraded_service,
     doubtful_refusals,
@@ -37,8 +39,8 @@ from harness.checkers.blackbox import (
     unfinished_verifications,
     unwritable_keys,
 )
-from harness.checkers.blackbox.excused_exits import Stop, rule_for_stop
-from harness.checkers.blackbox.facts import (
+from harness.programs.checks.excused_exits import Stop, rule_for_stop
+from harness.programs.checks.facts import (
     final_fault,
     last_reads,
     left_broken,
@@ -46,13 +48,11 @@ from harness.checkers.blackbox.facts import (
     unreadable_answers,
     verifications,
 )
-from harness.checkers.blackbox.lasting_outages import lasting_outages
-from harness.checkers.blackbox.overload import overload
-from harness.checkers.blackbox.refused_disks import may_stay_down
-from harness.checkers.blackbox.refusing_nodes import excuse_for_refusal
-from harness.checkers.blackbox.stuck_operations import stuck_operations
-from harness.checkers.case import Case, conclude
-from harness.checkers.outages import service_return
+from harness.programs.checks.lasting_outages import lasting_outages
+from harness.programs.checks.overload import overload
+from harness.programs.checks.refused_disks import may_stay_down
+from harness.programs.checks.refusing_nodes import excuse_for_refusal
+from harness.programs.checks.stuck_operations import stuck_operations
 from harness.record.excuses import UNCONFIRMED_EXIT, Excuse, in_one_run
 from harness.record.outage_causes import HOST_STALLS
 from harness.record.results import CheckResult, Coverage, Verdict, Violation

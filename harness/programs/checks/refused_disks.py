@@ -8,9 +8,9 @@ times are on the record's clock.
 import math
 from typing import NamedTuple
 
-from harness.checkers.blackbox.disk_faults import damages
-from harness.checkers.blackbox.facts import node_of, notes, restarts
 from harness.checkers.case import Case
+from harness.programs.checks.disk_faults import damages
+from harness.programs.checks.facts import node_of, notes, restarts
 from harness.record.rows import FaultEvent
 from nemesis.faults.power import OUT_OF_ORDER
 from nemesis.tolerance.damaged_nodes import minority_of

@@ -1,6 +1,6 @@
 """Compares a node that refuses the final reads with its peers: does it refuse as a healthy follower does?
 
-Where that is certainly not so, a verification fails (``harness/clients/service.py``). The doubtful cases are warnings.
+Where that is certainly not so, a verification fails (``harness/programs/clients/service.py``). The doubtful cases are warnings.
 """
 
 from collections.abc import Collection

@@ -7,8 +7,8 @@ from weakref import WeakSet
 
 from msgspec.structs import replace
 
-from harness.findings import error_classes, python_tracebacks, uncaught_errors
-from harness.findings.uncaught_errors import Uncaught
+from harness.failures.findings import error_classes, python_tracebacks, uncaught_errors
+from harness.failures.findings.uncaught_errors import Uncaught
 from harness.record.log_lines import LogFile, LogLine
 
 PANIC = "panic"

@@ -8,11 +8,11 @@ change the verdict.
 from collections import Counter
 from collections.abc import Iterable, Iterator
 
-from harness.checkers.blackbox.data_elsewhere import DISK_FAULTS, stray_files
-from harness.checkers.blackbox.facts import EXIT_CAUSE, declared, note, notes
-from harness.checkers.blackbox.refused_disks import refusals
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
+from harness.programs.checks.data_elsewhere import DISK_FAULTS, stray_files
+from harness.programs.checks.facts import EXIT_CAUSE, declared, note, notes
+from harness.programs.checks.refused_disks import refusals
 from harness.record.results import CheckResult, Coverage, Verdict
 from harness.record.rows import TIMED_OUT
 from nemesis.faults.clock_dates import CERTIFICATE_DATE, certificate_advice

@@ -7,10 +7,10 @@ if it serves none for longer than a recovery or a failover may take.
 
 from collections.abc import Iterator
 
-from harness.checkers.blackbox.damaged_disks import lasting_damage
-from harness.checkers.blackbox.facts import declared, note, removals, verifications
 from harness.checkers.case import Case
 from harness.checkers.recording import InjectedFault, Op, Recording
+from harness.programs.checks.damaged_disks import lasting_damage
+from harness.programs.checks.facts import declared, note, removals, verifications
 from harness.record.availability import kind_of
 from harness.record.majority import ConditionsOverTime
 from harness.record.results import CheckResult, Verdict, Violation

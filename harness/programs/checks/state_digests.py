@@ -13,10 +13,10 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox.damaged_disks import lasting_damage
-from harness.checkers.blackbox.facts import notes, verifications
 from harness.checkers.case import Case
 from harness.checkers.recording import shortened
+from harness.programs.checks.damaged_disks import lasting_damage
+from harness.programs.checks.facts import notes, verifications
 from harness.record.excuses import Excuse, notable
 from harness.record.results import Violation
 from harness.record.rows import FaultEvent

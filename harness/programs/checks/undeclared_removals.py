@@ -4,8 +4,8 @@ from collections.abc import Collection, Iterator
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox.facts import verifications
 from harness.checkers.case import Case
+from harness.programs.checks.facts import verifications
 from harness.record.excuses import UNDECLARED_REMOVAL, Excuse
 from harness.record.results import Violation
 from nemesis.recovery.removed_nodes import ASSUMED_REMOVED, REMOVES_NODE

@@ -6,9 +6,9 @@ The end of such a fault revives the dead connections, so the later checks say no
 import math
 from collections.abc import Iterator
 
-from harness.checkers.blackbox.facts import verifications
 from harness.checkers.case import Case
 from harness.checkers.recording import InjectedFault, Recording
+from harness.programs.checks.facts import verifications
 from harness.text.lists import joined
 from harness.text.times import instant
 from nemesis.backend_interface import Evidence

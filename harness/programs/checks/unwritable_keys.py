@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import msgspec
 
-from harness.checkers.blackbox.facts import note, notes
 from harness.checkers.case import Case
+from harness.programs.checks.facts import note, notes
 from harness.record.excuses import Excuse
 from harness.record.results import Violation
 from harness.record.rewrites import NOTE, Rejection, Rewritten

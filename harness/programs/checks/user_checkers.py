@@ -8,21 +8,21 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox.facts import declared
 from harness.checkers.case import Case, conclude
 from harness.checkers.checker import Checker, Inconclusive
 from harness.checkers.recording import Recording, searched_patterns
 from harness.errors import UserError
-from harness.own_code import calls
-from harness.own_code.calls import UserCodeError, call
-from harness.own_code.places import definition_of
+from harness.programs.checks.facts import declared
+from harness.record.redaction.masking import Mask
 from harness.record.results import CheckResult, Verdict, Violation
 from harness.record.unmasked_checks import masked_result
-from harness.redaction.masking import Mask
 from harness.systems.loading.declared import checker_name
 from harness.systems.loading.from_plan import system_of
 from harness.systems.loading.secret_values import secrets_of
 from harness.systems.loading.user_code import loaded
+from harness.systems.own_code import calls
+from harness.systems.own_code.calls import UserCodeError, call
+from harness.systems.own_code.places import definition_of
 
 
 def check_all(case: Case, taken: Iterable[str]) -> Iterator[CheckResult]:

@@ -9,8 +9,8 @@ import time
 from collections import Counter
 from typing import Any
 
-from harness.clients.black_box import BlackBoxClients
-from harness.clients.courier import Courier, dismiss
+from harness.programs.clients.black_box import BlackBoxClients
+from harness.programs.clients.courier import Courier, dismiss
 from harness.record.aimed_reads import Moment
 from harness.workloads.workload import Request
 

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import NamedTuple
 
-from harness.clients.client import Client
+from harness.programs.clients.client import Client
 from harness.workloads.workload import Request
 
 MAX_ARGUMENT_CHARACTERS = 2000

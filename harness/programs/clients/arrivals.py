@@ -8,10 +8,10 @@ import time
 from collections import deque
 from typing import NamedTuple
 
-from harness.clients.black_box import BlackBoxClients
-from harness.clients.client import Client
-from harness.clients.courier import dismiss
-from harness.clients.streams import Stream
+from harness.programs.clients.black_box import BlackBoxClients
+from harness.programs.clients.client import Client
+from harness.programs.clients.courier import dismiss
+from harness.programs.clients.streams import Stream
 from harness.workloads.version_replies import WATCH, parse_batch
 from harness.workloads.watch import STREAM_KEY
 from harness.workloads.workload import Request

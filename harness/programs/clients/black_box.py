@@ -26,13 +26,13 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from harness.clients.caller import Caller, close
-from harness.clients.client import NOT_IN_LOAD, Client, Outcome, Role, Surge
-from harness.clients.ledger import Ledger, observes
-from harness.clients.retries import AFTER_FAILURE_S, RetryPolicy
-from harness.clients.routing import Routing
-from harness.clients.schedule import Schedule
-from harness.clients.surges import Surges
+from harness.programs.clients.caller import Caller, close
+from harness.programs.clients.client import NOT_IN_LOAD, Client, Outcome, Role, Surge
+from harness.programs.clients.ledger import Ledger, observes
+from harness.programs.clients.retries import AFTER_FAILURE_S, RetryPolicy
+from harness.programs.clients.routing import Routing
+from harness.programs.clients.schedule import Schedule
+from harness.programs.clients.surges import Surges
 from harness.record.rows import TIMED_OUT, Operation
 from harness.record.unstarted import Unstarted
 from harness.systems.loading.hooks import client_nodes

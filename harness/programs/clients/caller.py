@@ -11,18 +11,18 @@ from decimal import Decimal
 from typing import Any
 from uuid import UUID
 
-from harness.clients.announcing import announced
-from harness.clients.client import NOT_IN_LOAD, Client, Outcome
-from harness.clients.follower_errors import FollowerErrors
-from harness.clients.lost_connections import is_lost_connection
-from harness.own_code.calls import as_raised, attempt
+from harness.programs.clients.announcing import announced
+from harness.programs.clients.client import NOT_IN_LOAD, Client, Outcome
+from harness.programs.clients.follower_errors import FollowerErrors
+from harness.programs.clients.lost_connections import is_lost_connection
+from harness.record.redaction.masking import cut
 from harness.record.rows import NO_CONNECTION as NO_CONNECTION
-from harness.redaction.masking import cut
 from harness.systems.loading.hooks import trusted_names
+from harness.systems.own_code.calls import as_raised, attempt
 from harness.systems.system import Cluster, Node, Refused, System
 from harness.workloads.answers import UnreadableAnswer
 from harness.workloads.workload import Request, Workload, ask, is_specified
-lazy from harness.workloads.specified.workload import SpecifiedWorkload
+lazy from harness.programs.servers.specifications.workload import SpecifiedWorkload
 
 
 class Caller:

@@ -8,13 +8,13 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, NamedTuple
 
-from harness.clients.caller import close
-from harness.clients.deferred_api import defer_api_functions
-from harness.clients.external import ClientPrograms
-from harness.own_code.calls import attempt, leave_time_limits_to_parent
+from harness.programs.clients.caller import close
+from harness.programs.clients.deferred_api import defer_api_functions
+from harness.programs.clients.external import ClientPrograms
 from harness.systems.loading.from_plan import system_of, system_used
 from harness.systems.loading.hooks import has_hook, specifications_of
 from harness.systems.loading.setup_state import restore
+from harness.systems.own_code.calls import attempt, leave_time_limits_to_parent
 from harness.systems.system import Cluster, Node, System
 from harness.workloads.catalogue import find_workload
 from nemesis.plan import Plan, decode_plan

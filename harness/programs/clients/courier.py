@@ -2,9 +2,9 @@
 
 import time
 
-from harness.clients.black_box import BlackBoxClients
-from harness.clients.caller import close
-from harness.clients.client import Client, Outcome
+from harness.programs.clients.black_box import BlackBoxClients
+from harness.programs.clients.caller import close
+from harness.programs.clients.client import Client, Outcome
 from harness.workloads.workload import Request
 
 

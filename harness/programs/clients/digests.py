@@ -7,8 +7,8 @@ import time
 from collections.abc import Collection, Iterator
 from typing import Any
 
-from harness.clients.caller import describe_exception, recordable
-from harness.own_code.calls import attempt
+from harness.programs.clients.caller import describe_exception, recordable
+from harness.systems.own_code.calls import attempt
 from harness.systems.system import Cluster, Node, System
 
 SHORTEST_PAUSE_S = 0.1

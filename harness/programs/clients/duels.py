@@ -13,9 +13,9 @@ from functools import partial
 from itertools import cycle
 from typing import Any, NamedTuple
 
-from harness.clients.black_box import BlackBoxClients
-from harness.clients.courier import Courier
-from harness.clients.ledger import observes
+from harness.programs.clients.black_box import BlackBoxClients
+from harness.programs.clients.courier import Courier
+from harness.programs.clients.ledger import observes
 from harness.workloads.workload import Request, is_specified
 from nemesis.draws import choice, stream
 from nemesis.faults.clients import EVERY_OPERATION

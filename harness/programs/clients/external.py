@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any
 
-from harness.clients.external_process import (
+from harness.programs.clients.external_process import (
     HUNG,
     NO_OUTPUT,
     Answer,
@@ -25,7 +25,7 @@ from harness.clients.external_process import (
     MisnamedValue,
     ProtocolError,
 )
-from harness.clients.follower_errors import declines
+from harness.programs.clients.follower_errors import declines
 from harness.systems.launching.node_command import client_command
 from harness.systems.loading.find import SystemMistake
 from harness.systems.system import Cluster, Node, Refused, System

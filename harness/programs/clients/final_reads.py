@@ -15,10 +15,10 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from harness.clients.black_box import BlackBoxClients
-from harness.clients.caller import close
-from harness.clients.client import Client
-from harness.consistency_levels import WEAK, level_of
+from harness.checkers.consistency_levels import WEAK, level_of
+from harness.programs.clients.black_box import BlackBoxClients
+from harness.programs.clients.caller import close
+from harness.programs.clients.client import Client
 from harness.systems.system import has_cluster_client
 from harness.workloads.answers import comparable
 from harness.workloads.workload import Request

@@ -5,9 +5,9 @@ import time
 from collections.abc import Iterator
 from contextlib import closing
 
-from harness.clients.black_box import BlackBoxClients
-from harness.clients.courier import Courier
-from harness.clients.ledger import OBSERVING
+from harness.programs.clients.black_box import BlackBoxClients
+from harness.programs.clients.courier import Courier
+from harness.programs.clients.ledger import OBSERVING
 from harness.workloads.workload import Request
 
 FINALE_IS_OVER = "finale_is_over"

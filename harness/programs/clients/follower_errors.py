@@ -7,7 +7,7 @@ the node, whatever its class and its text.
 
 import re
 
-from harness.clients.lost_connections import stems_from_lost_connection
+from harness.programs.clients.lost_connections import stems_from_lost_connection
 from harness.systems.system import Refused
 
 _NOT_THE_LEADER = re.compile(

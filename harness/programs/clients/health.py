@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from harness.redaction.masking import cut
+from harness.record.redaction.masking import cut
 from harness.systems.system import Node
 from paxos_impl.ipc.seq_queue import SeqQueue
 

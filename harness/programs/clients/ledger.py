@@ -9,14 +9,14 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from harness.clients.caller import describe_exception
-from harness.clients.client import NOT_IN_LOAD, Client, Outcome
-from harness.clients.service import Service
-from harness.clients.shards import Shards
-from harness.clients.suspect_keys import SuspectKeys
-from harness.own_files import is_own_file
+from harness.programs.clients.caller import describe_exception
+from harness.programs.clients.client import NOT_IN_LOAD, Client, Outcome
+from harness.programs.clients.service import Service
+from harness.programs.clients.shards import Shards
+from harness.programs.clients.suspect_keys import SuspectKeys
 from harness.record.availability import READS, kind_of
 from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, TIMED_OUT, Operation, OperationType
+from harness.systems.own_code.own_files import is_own_file
 from harness.workloads.answers import UnreadableAnswer
 from harness.workloads.specified.calls import recorded_name
 from harness.workloads.workload import Request, Workload, is_specified

@@ -9,7 +9,7 @@ import threading
 from collections.abc import Callable, Iterator
 from enum import IntEnum
 
-from harness.own_code.event_loop import event_loop_thread
+from harness.systems.own_code.event_loop import event_loop_thread
 
 _LOSSES = (ConnectionError, TimeoutError, EOFError)
 _NO_ROUTE = (errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EHOSTDOWN)

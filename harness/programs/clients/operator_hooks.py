@@ -10,11 +10,11 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from harness.clients.caller import describe_exception
-from harness.own_code.calls import attempt
-from harness.redaction.masking import cut
+from harness.programs.clients.caller import describe_exception
+from harness.record.redaction.masking import cut
 from harness.systems.loading.find import describe_error
 from harness.systems.loading.hooks import undoing_actions
+from harness.systems.own_code.calls import attempt
 from harness.systems.system import Cluster, Node, System
 from nemesis.faults.clients import DONE, RUNNING
 

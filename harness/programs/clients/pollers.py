@@ -12,12 +12,12 @@ from typing import Any
 
 import msgspec
 
-from harness.clients.caller import describe_exception
-from harness.clients.follower_errors import declines
-from harness.own_code.calls import attempt
-from harness.redaction.masking import cut
+from harness.programs.clients.caller import describe_exception
+from harness.programs.clients.follower_errors import declines
+from harness.record.redaction.masking import cut
 from harness.systems.loading.find import describe_error, file_of
 from harness.systems.loading.hooks import SETUP, SETUP_IS_WRONG
+from harness.systems.own_code.calls import attempt
 from harness.systems.system import Cluster, Node, System
 from paxos_impl.ipc.seq_queue import SeqQueue
 

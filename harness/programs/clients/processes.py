@@ -13,37 +13,37 @@ from typing import Any
 
 import msgspec
 
-from harness.clients.aimed import AimedRequests
-from harness.clients.black_box import CHECK_S, BlackBoxClients
-from harness.clients.caller import close, describe_exception
-from harness.clients.context import open_system
-from harness.clients.duels import Duels, Pace
-from harness.clients.final_reads import FinalReads
-from harness.clients.finale import FINALE_IS_OVER, Finale
-from harness.clients.operator_hooks import Actions, Restarts
-from harness.clients.pollers import POLL_S, LeaderPoller, ReadinessPoller, SetupCall
-from harness.clients.recent_reads import RecentReads
-from harness.clients.resuming import EARLIER_HISTORY, resume
-from harness.clients.rewrites import Rewrites
-from harness.clients.side_loads import start_side_loads
-from harness.clients.size_trials import SizeTrials
-from harness.clients.stand_ins import StandIns
-from harness.clients.streams import start_streams
-from harness.clients.survey import start_survey
-from harness.clients.verifier import Verifier
-from harness.own_code.calls import attempt
+from harness.programs.clients.aimed import AimedRequests
+from harness.programs.clients.black_box import CHECK_S, BlackBoxClients
+from harness.programs.clients.caller import close, describe_exception
+from harness.programs.clients.context import open_system
+from harness.programs.clients.duels import Duels, Pace
+from harness.programs.clients.final_reads import FinalReads
+from harness.programs.clients.finale import FINALE_IS_OVER, Finale
+from harness.programs.clients.operator_hooks import Actions, Restarts
+from harness.programs.clients.pollers import POLL_S, LeaderPoller, ReadinessPoller, SetupCall
+from harness.programs.clients.recent_reads import RecentReads
+from harness.programs.clients.resuming import EARLIER_HISTORY, resume
+from harness.programs.clients.rewrites import Rewrites
+from harness.programs.clients.side_loads import start_side_loads
+from harness.programs.clients.size_trials import SizeTrials
+from harness.programs.clients.stand_ins import StandIns
+from harness.programs.clients.streams import start_streams
+from harness.programs.clients.survey import start_survey
+from harness.programs.clients.verifier import Verifier
 from harness.record import aimed_reads, rewrites
 from harness.record.rows import Operation, RowWriter, read_rows
 from harness.record.unstarted import NOTE as UNSTARTED
 from harness.system_kind import kind_for, own_load_named
 from harness.systems.loading.hooks import CLIENT_IS_WRONG, client_nodes, has_hook
 from harness.systems.loading.setup_state import StateWatcher
+from harness.systems.own_code.calls import attempt
 from harness.systems.system import Cluster, Node, System, defines_leader, functions_of
 from harness.workloads.catalogue import find_workload
 from harness.workloads.workload import is_specified
 from nemesis.draws import stream
 from paxos_impl.ipc.seq_queue import SeqQueue
-lazy from harness.clients.script import Script
+lazy from harness.programs.servers.specifications.scripting.script import Script
 
 REPORT_NS = 100_000_000
 IDLE_S = 5.0

@@ -6,9 +6,9 @@ The usual load rests until the fault ends. The number of reads is reported once 
 import threading
 from contextlib import closing
 
-from harness.clients.black_box import BlackBoxClients
-from harness.clients.courier import Courier
-from harness.clients.ledger import observes
+from harness.programs.clients.black_box import BlackBoxClients
+from harness.programs.clients.courier import Courier
+from harness.programs.clients.ledger import observes
 from harness.workloads.workload import Request, is_specified
 from nemesis.faults.clients import MAX_RECENT
 

@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 from typing import cast
 
-from harness.clients.black_box import BlackBoxClients
-from harness.clients.client import Client, Outcome
+from harness.programs.clients.black_box import BlackBoxClients
+from harness.programs.clients.client import Client, Outcome
 from harness.record.rows import NO_CONNECTION, Operation
 from harness.workloads.workload import ResumableWorkload, Workload
 

@@ -1,6 +1,6 @@
 """When a client that fails or blocks retries, reconnects or is replaced. ``black_box.py`` explains the roles."""
 
-from harness.clients.client import Client
+from harness.programs.clients.client import Client
 
 AFTER_FAILURE_S = 0.02
 """The pause after an operation that did not succeed."""

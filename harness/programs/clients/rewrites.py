@@ -17,9 +17,9 @@ from collections import Counter, deque
 from dataclasses import dataclass, field
 from typing import Any
 
-from harness.clients.black_box import BlackBoxClients
-from harness.clients.client import Outcome
-from harness.clients.courier import Courier
+from harness.programs.clients.black_box import BlackBoxClients
+from harness.programs.clients.client import Outcome
+from harness.programs.clients.courier import Courier
 from harness.record.rewrites import Rejection, Rewritten
 from harness.record.rows import NO_CONNECTION, TIMED_OUT
 from harness.workloads.workload import Request

@@ -2,8 +2,8 @@
 
 import time
 
-from harness.clients.caller import close
-from harness.clients.client import Client
+from harness.programs.clients.caller import close
+from harness.programs.clients.client import Client
 
 SUCCESSES_PER_REFUSAL = 8
 """For each node of the cluster."""

@@ -14,7 +14,7 @@ from collections.abc import Collection, Iterator
 
 import msgspec
 
-from harness.clients.follower_errors import is_starting
+from harness.programs.clients.follower_errors import is_starting
 from harness.record.availability import READS
 
 ANYWHERE = -1

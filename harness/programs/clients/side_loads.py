@@ -9,10 +9,10 @@ import time
 from collections.abc import Callable
 from contextlib import closing
 
-from harness.clients.arrivals import Arrivals
-from harness.clients.black_box import BlackBoxClients
-from harness.clients.courier import Courier
-from harness.clients.streams import Streams
+from harness.programs.clients.arrivals import Arrivals
+from harness.programs.clients.black_box import BlackBoxClients
+from harness.programs.clients.courier import Courier
+from harness.programs.clients.streams import Streams
 from harness.workloads.lease import KEY, Leases
 from harness.workloads.version_replies import WRITE
 from harness.workloads.watch import STREAM_KEY, Watches

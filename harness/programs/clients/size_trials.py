@@ -8,9 +8,9 @@ import threading
 import time
 from typing import Any
 
-from harness.clients.black_box import BlackBoxClients
-from harness.clients.caller import close
-from harness.clients.client import Client
+from harness.programs.clients.black_box import BlackBoxClients
+from harness.programs.clients.caller import close
+from harness.programs.clients.client import Client
 from harness.workloads.register import PADDING, Registers, trial_key
 from harness.workloads.workload import Request
 from nemesis.faults.clients import READ_BACK

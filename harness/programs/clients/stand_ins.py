@@ -8,8 +8,8 @@ and each leaves as soon as another client has got an answer.
 import time
 from collections.abc import Container
 
-from harness.clients.black_box import BlackBoxClients
-from harness.clients.retries import patience_ns
+from harness.programs.clients.black_box import BlackBoxClients
+from harness.programs.clients.retries import patience_ns
 
 
 class StandIns:

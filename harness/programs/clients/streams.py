@@ -15,10 +15,10 @@ from collections.abc import Iterator
 from contextlib import closing
 from typing import NamedTuple
 
-from harness.clients.black_box import UNKNOWN_NODE, BlackBoxClients
-from harness.clients.caller import close
-from harness.clients.client import Client
-from harness.clients.courier import Courier
+from harness.programs.clients.black_box import UNKNOWN_NODE, BlackBoxClients
+from harness.programs.clients.caller import close
+from harness.programs.clients.client import Client
+from harness.programs.clients.courier import Courier
 from harness.workloads.version_replies import WATCH, parse_batch
 from harness.workloads.watch import BEGINNING, STREAM_KEY, Watches
 from harness.workloads.workload import Request

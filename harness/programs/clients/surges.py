@@ -3,8 +3,8 @@
 The fault ``surge`` adds load, mostly writes. It starts one ``Surge`` on each of its nodes, all with the same key.
 """
 
-from harness.clients.client import Surge
-from harness.clients.ledger import observes
+from harness.programs.clients.client import Surge
+from harness.programs.clients.ledger import observes
 from harness.workloads.workload import Request, Workload
 from nemesis.draws import Draw
 

@@ -7,9 +7,9 @@ nodes accept writes, and a node that is stuck would then pass for a follower.
 import threading
 import time
 
-from harness.clients.black_box import BlackBoxClients
-from harness.clients.caller import close
-from harness.clients.client import Client
+from harness.programs.clients.black_box import BlackBoxClients
+from harness.programs.clients.caller import close
+from harness.programs.clients.client import Client
 
 ROUNDS = 2
 """The second round shows that the nodes serve at the same time, and not one after another as leaders do."""

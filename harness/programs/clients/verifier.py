@@ -16,13 +16,13 @@ from typing import Any
 
 import msgspec
 
-from harness.clients.black_box import BlackBoxClients
-from harness.clients.caller import close
-from harness.clients.client import Client
-from harness.clients.digests import DigestComparison
-from harness.clients.retries import PATIENCE_NS
-from harness.clients.service import ANYWHERE, Pair
-from harness.clients.streams import Streams
+from harness.programs.clients.black_box import BlackBoxClients
+from harness.programs.clients.caller import close
+from harness.programs.clients.client import Client
+from harness.programs.clients.digests import DigestComparison
+from harness.programs.clients.retries import PATIENCE_NS
+from harness.programs.clients.service import ANYWHERE, Pair
+from harness.programs.clients.streams import Streams
 from harness.systems.loading.declared import declared_by
 from nemesis.plan import SECOND
 from nemesis.recovery.verification import STREAM, Order, Report

@@ -2,7 +2,7 @@
 
 from collections.abc import Collection
 
-from harness.consensus.system import Consensus, may_restart
+from harness.programs.consensus.system import Consensus, may_restart
 from harness.runs.opened_files import planned_cluster
 from harness.systems.loading.declared import ALL_NODES
 from harness.systems.loading.from_plan import system_of, system_used

@@ -7,10 +7,10 @@ from statistics import fmean
 from msgspec.structs import replace
 
 from harness.checkers.case import Case
-from harness.consensus import gate_scope
-from harness.consensus.checkers.printed_record import ConsensusRecord, record_of
-from harness.consensus.fault_model import planned_fault_model
-from harness.consensus.system import CATCH_UP, load_hook
+from harness.programs.consensus import gate_scope
+from harness.programs.consensus.checkers.printed_record import ConsensusRecord, record_of
+from harness.programs.consensus.fault_model import planned_fault_model
+from harness.programs.consensus.system import CATCH_UP, load_hook
 from harness.regression.system.cost_names import AT_ENTRY, LAG, LOST, MEAN, SLOWEST
 from harness.regression.system.service import (
     REMOVING_KINDS,

@@ -7,9 +7,9 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from harness.consensus.clients.submissions import FIRST_VALUE
-from harness.consensus.fault_model import fault_model
-from harness.consensus.system import LOAD_HOOKS, load_hook, may_restart
+from harness.programs.consensus.clients.submissions import FIRST_VALUE
+from harness.programs.consensus.fault_model import fault_model
+from harness.programs.consensus.system import LOAD_HOOKS, load_hook, may_restart
 from harness.record.pattern_search import all_matches, first_match
 from harness.regression.system.scope import aspects, patterns, system_members
 from harness.regression.system.scope.aspects import Aspect, Evidence, Loss

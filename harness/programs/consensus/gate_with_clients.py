@@ -3,8 +3,8 @@
 from statistics import fmean
 
 from harness.checkers.case import Case
-from harness.consensus import gate_scope
-from harness.consensus.gate import ConsensusService
+from harness.programs.consensus import gate_scope
+from harness.programs.consensus.gate import ConsensusService
 from harness.regression.system.cost_names import AT_ENTRY, LOST, MEAN
 from harness.regression.system.service import Amounts, Request, Return, Service
 

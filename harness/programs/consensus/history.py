@@ -6,7 +6,7 @@ from itertools import count
 
 from msgspec.structs import replace
 
-from harness.consensus.checkers.printed_record import Request
+from harness.programs.consensus.checkers.printed_record import Request
 from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, TIMED_OUT, Operation
 
 

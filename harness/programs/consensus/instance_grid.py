@@ -2,10 +2,10 @@
 
 import msgspec
 
-from harness.consensus import system
-from harness.consensus.checkers.printed_record import ConsensusRecord
+from harness.programs.consensus import system
+from harness.programs.consensus.checkers.printed_record import ConsensusRecord
 from reports.model import RunModel
-from reports.paxos.agreement import Slots, grid, ordered_instances
+from reports.paxos.slot_grid import Slots, grid, ordered_instances
 
 
 def instances(model: RunModel) -> Slots | None:

@@ -4,31 +4,39 @@ from collections.abc import Iterable, Mapping, Sequence
 from types import ModuleType
 from typing import Any
 
+from harness.programs.kind import AnyProgram
 from harness.system_kind import OwnSteps, TryOut
-from harness.systems.kind import AnyProgram
 lazy from harness.campaigns.advice import Gaps
 lazy from harness.checkers.case import Case
 lazy from harness.checkers.outages.attribution import Witness
 lazy from harness.checkers.properties import Demands
 lazy from harness.checkers.recorded import missed_targets
 lazy from harness.checkers.recorded.evidence import one_process_hint
-lazy from harness.consensus import fault_model, instance_grid, pacing, planning, searches, shrinking, system_mistakes
-lazy from harness.consensus.checkers import crashed_agents, leaders, outages, registry, situations
-lazy from harness.consensus.checkers.demands import consensus_demands
-lazy from harness.consensus.checkers.outage_witness import VoteWitness
-lazy from harness.consensus.clients import submissions
-lazy from harness.consensus.explaining.account import Account
-lazy from harness.consensus.gate import ConsensusService
-lazy from harness.consensus.gate_with_clients import ServiceWithClients
-lazy from harness.consensus.running.procedure import ConsensusProcedure
-lazy from harness.consensus.running.procedure_with_clients import ProcedureWithClients
-lazy from harness.consensus.system import PATTERNS, load_hook
-lazy from harness.consensus.trial import trial_runs
 lazy from harness.failures.explaining.black_box import DisputeAccount
 lazy from harness.failures.explaining.evidence import Evidence
 lazy from harness.failures.explaining.subject import Subject
 lazy from harness.failures.reproducing.runner import Best
 lazy from harness.failures.reproducing.variations import Paced
+lazy from harness.programs.consensus import (
+    fault_model,
+    instance_grid,
+    pacing,
+    planning,
+    searches,
+    shrinking,
+    system_mistakes,
+)
+lazy from harness.programs.consensus.checkers import crashed_agents, leaders, outages, registry, situations
+lazy from harness.programs.consensus.checkers.demands import consensus_demands
+lazy from harness.programs.consensus.checkers.outage_witness import VoteWitness
+lazy from harness.programs.consensus.clients import submissions
+lazy from harness.programs.consensus.explaining.account import Account
+lazy from harness.programs.consensus.gate import ConsensusService
+lazy from harness.programs.consensus.gate_with_clients import ServiceWithClients
+lazy from harness.programs.consensus.running.procedure import ConsensusProcedure
+lazy from harness.programs.consensus.running.procedure_with_clients import ProcedureWithClients
+lazy from harness.programs.consensus.system import PATTERNS, load_hook
+lazy from harness.programs.consensus.trial import trial_runs
 lazy from harness.record.availability import Availability
 lazy from harness.record.results import CheckResult, FaultResult, Violation
 lazy from harness.record.terms import Term
@@ -42,7 +50,7 @@ lazy from nemesis.plan import Pace, Plan
 lazy from nemesis.plan.reproducer import Wait
 lazy from nemesis.targets.child_processes import HIT
 lazy from reports.model import RunModel
-lazy from reports.paxos.agreement import Slots
+lazy from reports.paxos.slot_grid import Slots
 
 
 class PrintsItsLog(AnyProgram):

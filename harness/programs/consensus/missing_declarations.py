@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from harness.consensus.fault_model import admits_storms
+from harness.programs.consensus.fault_model import admits_storms
 from harness.systems.loading.from_plan import system_of, system_used
 from harness.systems.system import defines_digest
 from nemesis.plan import Plan

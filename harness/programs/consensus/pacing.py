@@ -8,10 +8,11 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from harness.consensus.fault_model import planned_fault_model
-from harness.consensus.planning import with_patience
 from harness.failures.reproducing.variations import Paced
 from harness.failures.reproducing.waits import when_it_came
+from harness.programs.consensus.fault_model import planned_fault_model
+from harness.programs.consensus.planning import with_patience
+from harness.programs.consensus.strategy.time_scale import TimeScale
 from harness.systems.loading.from_plan import system_of
 from harness.text.times import planned_span
 from nemesis.faults import Fault, Parameter, Trait, has_trait, only_delays
@@ -19,7 +20,6 @@ from nemesis.faults.fault import LONGEST_NS, UNTIL_THE_END
 from nemesis.faults.messages import ALL_CLIENTS, WITHIN
 from nemesis.plan import Pace, Plan, scaled
 from nemesis.plan.reproducer import NEVER, Wait
-from nemesis.strategies.consensus.time_scale import TimeScale
 
 NOTABLE = 1.5
 """Random timeouts make two measurements of one program differ by up to this factor."""

@@ -5,10 +5,16 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from harness.consensus.fault_model import admits_storms, in_flight_within, planned_fault_model
-from harness.consensus.searches import STRATEGY, is_turn_of_strategy
-from harness.consensus.system import KIND_NAME, PROGRESS, Consensus, load_hook
 from harness.errors import UserError
+from harness.programs.consensus.fault_model import admits_storms, in_flight_within, planned_fault_model
+from harness.programs.consensus.searches import STRATEGY, is_turn_of_strategy
+from harness.programs.consensus.strategy import aims, search
+from harness.programs.consensus.strategy.circumstances import BRISK, HEAVY, Links, circumstances_of, load_of, with_theme
+from harness.programs.consensus.strategy.one_by_one import one_by_one
+from harness.programs.consensus.strategy.program import Operator, Printed, Program
+from harness.programs.consensus.strategy.run import Run
+from harness.programs.consensus.strategy.time_scale import TimeScale
+from harness.programs.consensus.system import KIND_NAME, PROGRESS, Consensus, load_hook
 from harness.record import situations
 from harness.runs.system_plan import PlanOptions, processor_counts
 from harness.system_kind import kind_declared_by
@@ -20,12 +26,6 @@ from nemesis.draws import choice, stream
 from nemesis.faults import KINDS
 from nemesis.plan import MILLISECOND, SECOND, Pace, Plan
 from nemesis.recovery.removed_nodes import removing_actions
-from nemesis.strategies.consensus import aims, search
-from nemesis.strategies.consensus.circumstances import BRISK, HEAVY, Links, circumstances_of, load_of, with_theme
-from nemesis.strategies.consensus.one_by_one import one_by_one
-from nemesis.strategies.consensus.program import Operator, Printed, Program
-from nemesis.strategies.consensus.run import Run
-from nemesis.strategies.consensus.time_scale import TimeScale
 from nemesis.strategies.explored import Progress
 from nemesis.tolerance.fault_model import FaultModel
 

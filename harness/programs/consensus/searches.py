@@ -4,8 +4,8 @@ The *episodes* stop ballots at their printed steps. The strategy ``storm`` aims 
 operations, and verifies the service after each.
 """
 
-from harness.consensus.fault_model import admits_storms
 from harness.errors import UserError
+from harness.programs.consensus.fault_model import admits_storms
 from harness.runs.system_plan import DEFAULT_STRATEGY, PlanOptions
 from nemesis.plan import Plan
 from nemesis.tolerance.fault_model import USUAL_KINDS

@@ -4,7 +4,7 @@ import difflib
 import re
 from collections.abc import Iterator
 
-from harness.consensus.system import (
+from harness.programs.consensus.system import (
     ACKNOWLEDGED,
     CATCH_UP,
     GAPS,
@@ -16,7 +16,6 @@ from harness.consensus.system import (
     defines,
     load_hook,
 )
-from harness.introspection import signature
 from harness.system_kind import CLIENT_HOOKS, kind_declared_by
 from harness.systems.loading.declared import ALL_NODES
 from harness.systems.loading.hooks import (
@@ -27,6 +26,7 @@ from harness.systems.loading.hooks import (
     referenced_names,
     roles_of,
 )
+from harness.systems.own_code.introspection import signature
 from harness.systems.printed_log import LOG_MEMBERS
 from harness.systems.system import System
 from nemesis.faults import KINDS

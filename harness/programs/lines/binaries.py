@@ -15,15 +15,15 @@ from elftools.common.exceptions import ELFError
 from elftools.elf.elffile import ELFFile
 from elftools.elf.sections import Section
 
-from harness.backends.lines import dwarf
-from harness.backends.lines.building import build_table
-from harness.backends.lines.cache import load_cached, store_cached, table_key
-from harness.backends.lines.go import go_routines
-from harness.backends.lines.meetings import mark_meetings, synchronizing, synchronizing_imports
-from harness.backends.lines.own_code import GENERIC_NAME, OwnCode
-from harness.backends.lines.symbols import Routine, function_symbols, routines
-from harness.backends.lines.table import EMPTY, LineTable
-from harness.systems.containers.images.paths import resolve_in
+from harness.programs.lines import dwarf
+from harness.programs.lines.building import build_table
+from harness.programs.lines.cache import load_cached, store_cached, table_key
+from harness.programs.lines.go import go_routines
+from harness.programs.lines.meetings import mark_meetings, synchronizing, synchronizing_imports
+from harness.programs.lines.own_code import GENERIC_NAME, OwnCode
+from harness.programs.lines.symbols import Routine, function_symbols, routines
+from harness.programs.lines.table import EMPTY, LineTable
+from harness.systems.root_files.paths import resolve_in
 
 DEBUG_FILES = "usr/lib/debug"
 _NOTE_HEADER_BYTES = 16

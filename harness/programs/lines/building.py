@@ -7,8 +7,8 @@ from pathlib import Path
 from elftools.elf.constants import P_FLAGS
 from elftools.elf.elffile import ELFFile
 
-from harness.backends.lines.symbols import Routine
-from harness.backends.lines.table import Function, Line, LineTable, Outline
+from harness.programs.lines.symbols import Routine
+from harness.programs.lines.table import Function, Line, LineTable, Outline
 
 UNSAFE = re.compile(
     rb"[\xcc\xcd\x9c]"  # int3, int, pushf

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import msgspec
 
-from harness.files import cache_directory, write_atomically
+from harness.host.files import cache_directory, write_atomically
 
 MIN_CACHED_LINES = 1000
 MAX_CACHED_TABLES = 100

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import msgspec
 
-from harness.backends.lines.table import Outline
+from harness.programs.lines.table import Outline
 
 FILE = "coverage.json"
 """The file's name in a run directory."""

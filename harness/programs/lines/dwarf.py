@@ -17,8 +17,8 @@ from elftools.dwarf.lineprogram import LineProgram
 from elftools.dwarf.ranges import RangeEntry
 from elftools.elf.elffile import ELFFile
 
-from harness.backends.lines.leb128 import leb128
-from harness.backends.lines.symbols import Routine
+from harness.programs.lines.leb128 import leb128
+from harness.programs.lines.symbols import Routine
 
 Row = tuple[int, int, int]
 """(address, file number, line number). A plain tuple, because there are millions."""

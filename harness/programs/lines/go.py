@@ -6,12 +6,12 @@ from posixpath import dirname
 from typing import NamedTuple
 from urllib.parse import unquote
 
-from harness.backends.lines.elf import Bytes, Elf
-from harness.backends.lines.go_statements import statement_addresses
-from harness.backends.lines.go_table import GoFunction, GoTable, find_go_table, is_go
-from harness.backends.lines.meetings import mark_meetings, synchronizing
-from harness.backends.lines.own_code import OwnCode, is_local_go_package, own_go_packages
-from harness.backends.lines.symbols import Routine
+from harness.programs.lines.elf import Bytes, Elf
+from harness.programs.lines.go_statements import statement_addresses
+from harness.programs.lines.go_table import GoFunction, GoTable, find_go_table, is_go
+from harness.programs.lines.meetings import mark_meetings, synchronizing
+from harness.programs.lines.own_code import OwnCode, is_local_go_package, own_go_packages
+from harness.programs.lines.symbols import Routine
 
 _BUILD_INFORMATION = re.compile(rb"\xe6\xd6\x18\xe6path\t(?P<package>\S+)\n(?:mod\t(?P<module>\S+))?")
 """The end of Go's marker, and the first lines of what ``go version -m`` prints."""

@@ -7,8 +7,8 @@ So a line begins at its first instruction that is not such a *shuffle*.
 
 import re
 
-from harness.backends.lines.elf import Elf
-from harness.backends.lines.symbols import Routine
+from harness.programs.lines.elf import Elf
+from harness.programs.lines.symbols import Routine
 
 _SHUFFLES = re.compile(
     rb"""(?:

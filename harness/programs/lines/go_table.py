@@ -14,8 +14,8 @@ from functools import cache
 from itertools import islice, takewhile
 from typing import NamedTuple
 
-from harness.backends.lines.elf import MALFORMED, POINTER, Bytes, Elf, string_at
-from harness.backends.lines.leb128 import leb128
+from harness.programs.lines.elf import MALFORMED, POINTER, Bytes, Elf, string_at
+from harness.programs.lines.leb128 import leb128
 
 _HEADER_START = re.compile(rb"[\xfb\xfa\xf0\xf1]\xff\xff\xff\0\0\x01\x08")
 """A magic number (see ``_LAYOUTS``), padding, and the instruction and pointer sizes of x86-64."""

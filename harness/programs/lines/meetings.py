@@ -15,8 +15,8 @@ from typing import cast
 lazy from elftools.elf.elffile import ELFFile  # pyelftools is slow to import, and Go's programs do not need it
 lazy from elftools.elf.sections import SymbolTableSection
 
-from harness.backends.lines.elf import Elf
-from harness.backends.lines.symbols import Routine
+from harness.programs.lines.elf import Elf
+from harness.programs.lines.symbols import Routine
 
 _SYNCHRONIZES = re.compile(
     r"""

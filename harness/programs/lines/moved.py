@@ -10,7 +10,7 @@ from difflib import SequenceMatcher
 from functools import lru_cache
 from itertools import pairwise
 
-from harness.backends.lines.table import LineTable, Outline
+from harness.programs.lines.table import LineTable, Outline
 from nemesis.plan.reproducer import SourceLine
 
 LARGEST_SIZE = 255

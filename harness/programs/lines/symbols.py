@@ -10,7 +10,7 @@ lazy from elftools.elf.elffile import (
     ELFFile,  # pyelftools takes a tenth of a second to import, and most runs never need it
 )
 
-from harness.backends.lines.demangling import demangled
+from harness.programs.lines.demangling import demangled
 
 _FUNCTION = 2  # STT_FUNC
 _TYPE_MASK = 0xF

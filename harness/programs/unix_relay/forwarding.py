@@ -6,7 +6,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
-from harness.backends.unix_relay.lanes import OVERHEAD_BYTES, Host, Lane
+from harness.programs.unix_relay.lanes import OVERHEAD_BYTES, Host, Lane
 
 STREAM_BYTES = 256 << 10
 SO_TIMESTAMP = 29

@@ -14,10 +14,10 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
-from harness.backends.unix_relay.forwarding import DatagramInlet, Inlet, ListeningInlet, fit_send_buffer
-from harness.backends.unix_relay.lanes import Host, Lane
-from harness.backends.unix_relay.places import Place, is_abstract, visiting
-from harness.backends.unix_relay.redirection import alias_of
+from harness.programs.unix_relay.forwarding import DatagramInlet, Inlet, ListeningInlet, fit_send_buffer
+from harness.programs.unix_relay.lanes import Host, Lane
+from harness.programs.unix_relay.places import Place, is_abstract, visiting
+from harness.programs.unix_relay.redirection import alias_of
 from nemesis.faults.messages import CLIENTS
 
 MAX_NAMES = 256

@@ -25,29 +25,28 @@ from harness.backends.contract import BackendError, BlackBoxBackend, LimitReache
 from harness.backends.isolation.leftovers import sanitize
 from harness.backends.isolation.network import node_address
 from harness.backends.isolation.written_files import written_files
-from harness.backends.lines.own_code import OwnCode
 from harness.backends.logged_leader import LoggedLeader
 from harness.backends.needed_lines import patterns_of
 from harness.backends.probe.abilities import require_virtual_time
-from harness.backends.virtual.code_sites import CodeSites, forget_line_tables
-from harness.backends.virtual.crash_images import DiskImage, Situation
-from harness.backends.virtual.device_faults import NO_SUCH_FAULT, DeviceFaults, unsupported_kinds
-from harness.backends.virtual.fingerprint import file_hashes
-from harness.backends.virtual.inspection import INSPECTION, Frozen, describe_frozen
-from harness.backends.virtual.messages import BOOT_NS, FOLDERS, PROCESS_ENDED, SCRATCH, Ended, Reply, Request, Setup
-from harness.backends.virtual.nodes import MachineControl, SavedNode
-from harness.backends.virtual.preparer import Preparer
-from harness.backends.virtual.process_faults import ProcessFaults
-from harness.backends.virtual.questions import Stop
-from harness.backends.virtual.stacks.loops import name_place
-from harness.backends.virtual.stacks.reader import StackReader
-from harness.backends.virtual.stacks.stack import Stacks
-from harness.backends.virtual.traced_clients import TracedClients
-from harness.backends.virtual.tracer_handle import Tracer, remote_simulation
-from harness.checkers.blackbox.crashes import LOOP_NOTE
 from harness.errors import UserError
-from harness.ipc import procfs
-from harness.own_files import file_of
+from harness.host import procfs
+from harness.programs.checks.crashes import LOOP_NOTE
+from harness.programs.lines.own_code import OwnCode
+from harness.programs.virtual.code_sites import CodeSites, forget_line_tables
+from harness.programs.virtual.crash_images import DiskImage, Situation
+from harness.programs.virtual.device_faults import NO_SUCH_FAULT, DeviceFaults, unsupported_kinds
+from harness.programs.virtual.fingerprint import file_hashes
+from harness.programs.virtual.inspection import INSPECTION, Frozen, describe_frozen
+from harness.programs.virtual.messages import BOOT_NS, FOLDERS, PROCESS_ENDED, SCRATCH, Ended, Reply, Request, Setup
+from harness.programs.virtual.nodes import MachineControl, SavedNode
+from harness.programs.virtual.preparer import Preparer
+from harness.programs.virtual.process_faults import ProcessFaults
+from harness.programs.virtual.questions import Stop
+from harness.programs.virtual.stacks.loops import name_place
+from harness.programs.virtual.stacks.reader import StackReader
+from harness.programs.virtual.stacks.stack import Stacks
+from harness.programs.virtual.traced_clients import TracedClients
+from harness.programs.virtual.tracer_handle import Tracer, remote_simulation
 from harness.record import assertions
 from harness.system_kind import kind_for
 from harness.systems.launching.container import containers, hostnames
@@ -58,6 +57,7 @@ from harness.systems.loading.find import located
 from harness.systems.loading.from_plan import system_of, system_used
 from harness.systems.loading.hooks import log_files_of
 from harness.systems.loading.secret_values import secrets_of
+from harness.systems.own_code.own_files import file_of
 from harness.systems.system import Cluster
 from nemesis.backend_interface import AgentView, Evidence, MemberChange, NotSupported
 from nemesis.faults import Parameter

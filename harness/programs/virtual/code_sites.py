@@ -19,20 +19,20 @@ from random import Random
 
 import msgspec
 
-from harness.backends.lines import coverage, moved
-from harness.backends.lines.coverage import Coverage, ProgramCoverage, from_bits, to_bits
-from harness.backends.lines.java.libraries import LibraryFinder, fingerprint
-from harness.backends.lines.own_code import OwnCode
-from harness.backends.lines.table import EMPTY, LineTable, site_error
-from harness.backends.virtual.questions import Binary, BreakpointOffsets, ClassProbes, CoverageHit, JavaClass
 from harness.errors import UserError
+from harness.programs.lines import coverage, moved
+from harness.programs.lines.coverage import Coverage, ProgramCoverage, from_bits, to_bits
+from harness.programs.lines.java.libraries import LibraryFinder, fingerprint
+from harness.programs.lines.own_code import OwnCode
+from harness.programs.lines.table import EMPTY, LineTable, site_error
+from harness.programs.virtual.questions import Binary, BreakpointOffsets, ClassProbes, CoverageHit, JavaClass
 from nemesis.faults import Fault, Parameter
 from nemesis.faults.interleave import named_places
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import SourceLine
 from nemesis.triggers import event_of
 from nemesis.triggers.sites import CODE, LINE
-lazy from harness.backends.virtual.remote import RemoteBreakpoints
+lazy from harness.programs.virtual.remote import RemoteBreakpoints
 
 MAX_TABLES = 200
 OTHER_LINES = 0.1
@@ -261,7 +261,7 @@ def _read(binary: Binary, tracer_root: Path, own: OwnCode) -> LineTable | None:
     program = binary.program
     if not own.include and not own.has_program(program):
         return None
-    from harness.backends.lines import binaries  # slow to import, and not needed for interpreters
+    from harness.programs.lines import binaries  # slow to import, and not needed for interpreters
 
     with suppress(OSError):  # a program may be executable and yet not readable
         if binary.path == binary.program:

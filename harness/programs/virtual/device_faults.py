@@ -5,13 +5,13 @@
 
 from collections.abc import Collection, Mapping
 
-from harness.backends.virtual.code_sites import CodeSites
-from harness.backends.virtual.messages import DiskSetting
-from harness.backends.virtual.nodes import MachineControl
+from harness.programs.virtual.code_sites import CodeSites
+from harness.programs.virtual.messages import DiskSetting
+from harness.programs.virtual.nodes import MachineControl
 from nemesis.backend_interface import Evidence, LinkRule, NotSupported
 from nemesis.faults import KINDS, Parameter, beyond_disks
 from nemesis.faults.interleave import INTERLEAVE
-lazy from harness.backends.virtual.remote import RemoteSimulation
+lazy from harness.programs.virtual.remote import RemoteSimulation
 
 NO_SUCH_FAULT = "only the built-in Paxos has this fault"
 

@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 import psutil
 
-from harness.backends.virtual.stacks.process import host_pids
-from harness.backends.virtual.stacks.stack import Stacks
+from harness.programs.virtual.stacks.process import host_pids
+from harness.programs.virtual.stacks.stack import Stacks
 from harness.record.observations import Watch
 from harness.text.times import exact_instant
 

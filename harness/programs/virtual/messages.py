@@ -16,9 +16,9 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from harness.backends.restored_files import Restoration
-from harness.backends.virtual.questions import CoverageHit
+from harness.programs.virtual.questions import CoverageHit
 from harness.record.observations import Watch
-from harness.systems.containers.images.root import Root
+from harness.systems.root_files.root import Root
 from nemesis.plan.data import Virtual
 from nemesis.tolerance.trusted_programs import Trust
 from nemesis.triggers.printed_steps import PrintedStep
@@ -70,7 +70,7 @@ class Setup(NamedTuple):
     watch: Watch | None = None
     """If set, the run is observed."""
     nested_nodes: int = 0
-    """How many nodes run on the clients' machine; see ``runs/nested.py``."""
+    """How many nodes run on the clients' machine; see ``foreign/maelstrom/nested.py``."""
     sees_reads: bool = False
     """Whether reads at an offset reach the tracer, so that faults can hit them."""
     roles: dict[str, str] = {}  # noqa: RUF012

@@ -15,28 +15,28 @@ from msgspec.structs import replace
 from harness.backends.contract import LimitReached, Note
 from harness.backends.exits import BUG_LINES, EXIT_OUTPUT_LINES, exit_evidence
 from harness.backends.restored_files import which
-from harness.backends.virtual.kernel import x86_64
-from harness.backends.virtual.kernel.limits import limit_message
-from harness.backends.virtual.messages import FOLDERS, Accident, ChildEnded, DiskSetting, Ended, Program, ThreadEnded
-from harness.backends.virtual.prepared.contents import Entry
-from harness.backends.virtual.preparer import Preparer
-from harness.backends.virtual.tracer_handle import USE_BOXES
-from harness.checkers.blackbox.facts import CHILD_EXIT_NOTE, SIGNAL_NOTE, THREAD_EXIT_NOTE
-from harness.checkers.blackbox.runtime_errors import reason
+from harness.programs.checks.facts import CHILD_EXIT_NOTE, SIGNAL_NOTE, THREAD_EXIT_NOTE
+from harness.programs.checks.runtime_errors import reason
+from harness.programs.virtual.kernel import x86_64
+from harness.programs.virtual.kernel.limits import limit_message
+from harness.programs.virtual.messages import FOLDERS, Accident, ChildEnded, DiskSetting, Ended, Program, ThreadEnded
+from harness.programs.virtual.prepared.contents import Entry
+from harness.programs.virtual.preparer import Preparer
+from harness.programs.virtual.tracer_handle import USE_BOXES
 from harness.record import assertions
 from harness.record.contacts import CONTACTS
 from harness.record.log_lines import last_lines
+from harness.record.redaction.masking import cut
 from harness.record.unmasked_logs import unmasked
-from harness.redaction.masking import cut
-from harness.systems.containers.images.signals import signal_name
 from harness.systems.launching.container import Container
 from harness.systems.launching.node_command import Incarnation, Process, incarnation, source_name
+from harness.systems.root_files.signals import signal_name
 from harness.systems.system import Cluster, Node, System
 from nemesis.backend_interface import Evidence
 from nemesis.faults import Parameter, errors_at_exit, fault_counts, injected_errors, steps_as
 from nemesis.faults.disk_full import ALL_CALLS
 from nemesis.faults.disks import Conditions, DiskCondition, DiskSteps
-lazy from harness.backends.virtual.remote import RemoteSimulation
+lazy from harness.programs.virtual.remote import RemoteSimulation
 
 INHERITED = re.compile(
     r"HOME|USER|LD_LIBRARY_PATH|PYTHONPATH|PYTHONHOME|JAVA_HOME|CLASSPATH|NODE_PATH|(A|T|UB|M)SAN_OPTIONS"

@@ -12,14 +12,14 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from harness.backends.virtual.messages import Ended, Program, Setup
-from harness.backends.virtual.prepared import cache
-from harness.backends.virtual.prepared.cache import Prepared
-from harness.backends.virtual.prepared.contents import Entry
-from harness.backends.virtual.tracer_handle import Tracer
+from harness.host.temporary import TemporaryDirectory
+from harness.programs.virtual.messages import Ended, Program, Setup
+from harness.programs.virtual.prepared import cache
+from harness.programs.virtual.prepared.cache import Prepared
+from harness.programs.virtual.prepared.contents import Entry
+from harness.programs.virtual.tracer_handle import Tracer
 from harness.record import assertions
 from harness.systems.system import System
-from harness.temporary import TemporaryDirectory
 from nemesis.faults.clock_dates import date_ns
 from nemesis.plan import MILLISECOND, SECOND
 from nemesis.plan.data import Virtual

@@ -7,10 +7,10 @@ from collections.abc import Callable, Iterable
 
 from msgspec.structs import replace
 
-from harness.backends.virtual.nodes import MachineControl, ProgramState
-from harness.backends.virtual.traced_clients import TracedClients, Wait
+from harness.programs.virtual.nodes import MachineControl, ProgramState
+from harness.programs.virtual.traced_clients import TracedClients, Wait
 from nemesis.backend_interface import Evidence
-lazy from harness.backends.virtual.remote import RemoteSimulation
+lazy from harness.programs.virtual.remote import RemoteSimulation
 
 
 class ProcessFaults:

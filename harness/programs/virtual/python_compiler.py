@@ -15,7 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from harness.backends.contract import RunDisturbed
-from harness.backends.virtual.questions import PythonModule
+from harness.programs.virtual.questions import PythonModule
 
 MAX_KEPT_BYTES = 256 << 20
 OLDEST_MINOR = 11

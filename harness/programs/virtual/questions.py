@@ -12,7 +12,7 @@ A *table* is the key of a binary's line table, which maps offsets in its file to
 
 from typing import NamedTuple
 
-from harness.backends.lines.java.probes import ProbedClass
+from harness.programs.lines.java.probes import ProbedClass
 
 
 class Binary(NamedTuple):

@@ -7,12 +7,12 @@ this module loads the tracer's code, which needs Linux.
 from collections.abc import Callable
 from typing import Any, Concatenate
 
-from harness.backends.virtual.messages import Request
-from harness.backends.virtual.network.links import Network
-from harness.backends.virtual.prepared.capture import Capture
-from harness.backends.virtual.tracer.breakpoints import Breakpoints
-from harness.backends.virtual.tracer.imaging import Imaging
-from harness.backends.virtual.tracer.simulation import Simulation
+from harness.programs.virtual.messages import Request
+from harness.programs.virtual.network.links import Network
+from harness.programs.virtual.prepared.capture import Capture
+from harness.programs.virtual.tracer.breakpoints import Breakpoints
+from harness.programs.virtual.tracer.imaging import Imaging
+from harness.programs.virtual.tracer.simulation import Simulation
 from nemesis.faults.active_links import Links
 
 Send = Callable[[Request], Any]

@@ -10,17 +10,17 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.backends.client_processes import ClientProcesses, Helper
-from harness.backends.virtual.messages import Descriptor, Ended
-from harness.backends.virtual.nodes import FOR_CLIENTS, inherited_environment, padded_path
-from harness.backends.virtual.tracer.client_starter import RUN_DIRECTORY
-from harness.clients.context import call_in_context
-from harness.clients.processes import replace_node, run_load, run_probe
+from harness.programs.clients.context import call_in_context
+from harness.programs.clients.processes import replace_node, run_load, run_probe
+from harness.programs.virtual.messages import Descriptor, Ended
+from harness.programs.virtual.nodes import FOR_CLIENTS, inherited_environment, padded_path
+from harness.programs.virtual.tracer.client_starter import RUN_DIRECTORY
 from harness.systems.system import Cluster, Node, System, defines_leader, replaces_nodes
 from nemesis.backend_interface import Evidence
 from nemesis.plan import SECOND, Plan, Virtual, encode_plan
 from nemesis.tolerance.damaged_nodes import replacement_evidence
 from paxos_impl.ipc.seq_queue import SeqQueue
-lazy from harness.backends.virtual.remote import RemoteSimulation
+lazy from harness.programs.virtual.remote import RemoteSimulation
 
 REPLACE_S = 10.0
 """How long the system's ``replace`` hook is retried."""

@@ -21,8 +21,11 @@ from typing import Any, NamedTuple
 from harness.backends.contract import BackendError, LimitReached, RunDisturbed
 from harness.backends.python_command import ROOT
 from harness.backends.restored_files import RESTORATION
-from harness.backends.virtual.kernel import x86_64
-from harness.backends.virtual.messages import (
+from harness.errors import Disturbed
+from harness.host import processor_time
+from harness.host.syscalls import pidfd_send_signal
+from harness.programs.virtual.kernel import x86_64
+from harness.programs.virtual.messages import (
     BOOT_NS,
     Descriptor,
     LimitExceeded,
@@ -32,8 +35,8 @@ from harness.backends.virtual.messages import (
     Unsupported,
     receive_descriptor,
 )
-from harness.backends.virtual.python_compiler import PythonCompiler
-from harness.backends.virtual.questions import (
+from harness.programs.virtual.python_compiler import PythonCompiler
+from harness.programs.virtual.questions import (
     Binary,
     BreakpointOffsets,
     ClassProbes,
@@ -42,10 +45,7 @@ from harness.backends.virtual.questions import (
     PythonModule,
     Stop,
 )
-from harness.errors import Disturbed
-from harness.ipc import processor_time
-from harness.ipc.syscalls import pidfd_send_signal
-lazy from harness.backends.virtual.remote import RemoteSimulation
+lazy from harness.programs.virtual.remote import RemoteSimulation
 
 USE_BOXES = "Run it in real time instead: torture run --system …"
 TRACER_KILLED = "the tracer was killed from outside, perhaps for lack of memory"
@@ -65,7 +65,7 @@ _DIE_WITH_PARENT = f"import ctypes; ctypes.CDLL(None).prctl(1, {signal.SIGKILL:d
 # The launcher's main script. It gets the harness's import path as text, since it does not inherit the environment.
 _LAUNCH = (
     "import os, socket, sys, time; began_s = time.time(); sys.path[:] = {paths!r}; "
-    "from harness.backends.virtual.tracer.main import launch_tracers; "
+    "from harness.programs.virtual.tracer.main import launch_tracers; "
     "launch_tracers(socket.socket(fileno=os.dup(0)), {packages!r}, began_s)"
 )
 
@@ -134,7 +134,7 @@ def stop_launchers(keep: int = 0) -> None:
 
 def remote_simulation(send: Callable[[Request], Any]) -> RemoteSimulation:
     """Return the tracer's interface. Each of its methods passes a request to ``send``."""
-    from harness.backends.virtual.remote import RemoteSimulation  # it can be imported only on Linux
+    from harness.programs.virtual.remote import RemoteSimulation  # it can be imported only on Linux
 
     return RemoteSimulation(send)
 

@@ -4,8 +4,14 @@ import os
 import re
 from collections.abc import Iterator, Sequence
 
-from harness.redaction.credentials import can_be_secret, credentials_in, is_credential_name, is_secret_name, normalized
-from harness.redaction.masking import ARGUMENT_PREFIX, Mask, shell_secrets
+from harness.record.redaction.credentials import (
+    can_be_secret,
+    credentials_in,
+    is_credential_name,
+    is_secret_name,
+    normalized,
+)
+from harness.record.redaction.masking import ARGUMENT_PREFIX, Mask, shell_secrets
 
 _OPTION = re.compile(r"(?P<dashes>-*)(?P<name>\w[\w.-]*)(?:=(?P<value>.*))?", re.DOTALL)
 

@@ -9,8 +9,8 @@ from collections.abc import Collection, Iterator
 from functools import lru_cache
 from typing import NamedTuple
 
-from harness.redaction.provider_tokens import JSON_WEB_TOKEN, TOKEN, provider_tokens_in
-from harness.redaction.url_tokens import tokens_in_urls
+from harness.record.redaction.provider_tokens import JSON_WEB_TOKEN, TOKEN, provider_tokens_in
+from harness.record.redaction.url_tokens import tokens_in_urls
 
 _WORD_BREAK = re.compile(r"[^A-Za-z0-9]+|(?<=[a-z])(?=[A-Z])")
 _SECRET_WORD = (

@@ -13,9 +13,8 @@ from functools import lru_cache
 from itertools import compress, count
 from typing import Any, NamedTuple
 
-from harness.abridging import ENDING_CHARACTERS, last_words
 from harness.errors import UserError
-from harness.redaction.credentials import (
+from harness.record.redaction.credentials import (
     can_be_secret,
     credentials_in,
     is_plain_word,
@@ -23,9 +22,10 @@ from harness.redaction.credentials import (
     looks_random,
     names_setting,
 )
-from harness.redaction.provider_tokens import provider_tokens_in
-from harness.redaction.secret_spellings import FRAGMENT_BYTES, Spelling, spellings_of
-from harness.redaction.url_secrets import has_url_secrets
+from harness.record.redaction.provider_tokens import provider_tokens_in
+from harness.record.redaction.secret_spellings import FRAGMENT_BYTES, Spelling, spellings_of
+from harness.record.redaction.url_secrets import has_url_secrets
+from harness.text.abridging import ENDING_CHARACTERS, last_words
 from harness.text.prefixes import shared_length
 
 PLACEHOLDER = re.compile(r"\$\{secret:([^{}]+)\}")

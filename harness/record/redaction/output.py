@@ -3,11 +3,11 @@
 from collections.abc import Iterable
 from pathlib import Path
 
-from harness.ownership import write_output_with_backup
-from harness.redaction.credentials import PRIVATE_KEY, credentials_in, is_plain_word, private_keys_in
-from harness.redaction.masking import Mask, shell_secrets
-from harness.redaction.provider_tokens import TOKEN, provider_tokens_in
-from harness.redaction.secret_files import secrets_in_files
+from harness.host.ownership import write_output_with_backup
+from harness.record.redaction.credentials import PRIVATE_KEY, credentials_in, is_plain_word, private_keys_in
+from harness.record.redaction.masking import Mask, shell_secrets
+from harness.record.redaction.provider_tokens import TOKEN, provider_tokens_in
+from harness.record.redaction.secret_files import secrets_in_files
 
 
 def evident_secrets(data: bytes) -> dict[str, str]:

@@ -13,7 +13,13 @@ from functools import lru_cache
 from pathlib import Path
 from typing import NamedTuple
 
-from harness.redaction.credentials import can_be_secret, credentials_in, is_plain_word, names_setting, private_keys_in
+from harness.record.redaction.credentials import (
+    can_be_secret,
+    credentials_in,
+    is_plain_word,
+    names_setting,
+    private_keys_in,
+)
 
 SECRET_FILE_NAME = re.compile(
     r"\.env(\..*|rc)?|\.(netrc|pgpass|htpasswd|erlang\.cookie)|.*\.(env|key|p12|pfx|jks|keystore|keytab|pk8|ppk)"

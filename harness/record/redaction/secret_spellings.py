@@ -10,8 +10,8 @@ from functools import lru_cache
 from typing import NamedTuple
 from urllib.parse import quote, quote_plus, unquote
 
-from harness.redaction.credentials import credentials_in, is_plain_word, private_keys_in
-from harness.redaction.url_secrets import has_url_secrets
+from harness.record.redaction.credentials import credentials_in, is_plain_word, private_keys_in
+from harness.record.redaction.url_secrets import has_url_secrets
 
 FRAGMENT_BYTES = 8
 """A part of a secret is masked too if it is this long, because a program may cut or wrap its lines."""

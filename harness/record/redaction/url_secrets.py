@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 from urllib.parse import unquote
 
-from harness.redaction.credentials import can_be_secret, is_secret_name
+from harness.record.redaction.credentials import can_be_secret, is_secret_name
 
 DISTINCTIVE_CHARACTERS = 8
 """A shorter value, such as ``error`` or ``utf8mb4``, occurs by chance. It is masked only beside its name or its ``@``."""

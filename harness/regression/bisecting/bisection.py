@@ -21,8 +21,8 @@ from harness.regression.bisecting.search import Conclusion, Search, Untestable
 from harness.regression.bisecting.slowdown import SlowdownQuestion
 from harness.regression.repository import Commit, Repository
 from harness.runs.failure_inbox import reproducing
+from harness.runs.workers.transfer import code_hash
 from harness.stored.plans import no_proof_of_fix
-from harness.workers.transfer import code_hash
 from nemesis.plan.reproducer import Reproducer
 from reports.wording import count, shown
 

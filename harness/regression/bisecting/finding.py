@@ -7,8 +7,8 @@ rule. Any other run may have been cut short by another bug, and counts as neithe
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from harness.failures.findings.symptoms import is_same, title
 from harness.failures.reproducing.odds import chance_of_passing
-from harness.findings.symptoms import is_same, title
 from harness.regression.bisecting.journal import Journal, NotShown, Trial
 from harness.regression.bisecting.search import Standing, Untestable
 from nemesis.plan.reproducer import Reproducer, Symptom

@@ -17,6 +17,7 @@ from harness.failures.reproducing.backend_choice import deterministic_backend
 from harness.failures.reproducing.failing_steps import missed_by_failing_run, waits_of_failing_run
 from harness.failures.reproducing.runner import Attempt, Tactics, discard_record, runner_for
 from harness.failures.reproducing.variations import Variations
+from harness.host.temporary import TemporaryDirectory
 from harness.record.results import Verdict
 from harness.regression.bisecting.bisection import Target
 from harness.regression.bisecting.journal import Trial
@@ -33,10 +34,9 @@ from harness.regression.system.recovery import measure_plan
 from harness.runs.current_system import current_system
 from harness.runs.failure_inbox import forward
 from harness.runs.system_plan import PlanOptions
+from harness.runs.workers.pool import WorkerDied
 from harness.system_kind import kind_for
 from harness.systems.loading.find import named
-from harness.temporary import TemporaryDirectory
-from harness.workers.pool import WorkerDied
 from nemesis.plan import SECOND, Pace, Plan, SystemUsed
 from nemesis.plan.reproducer import Reproducer, Symptom
 

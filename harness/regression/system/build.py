@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from harness.api.preparing import Preparation
 from harness.errors import HarnessFault, UserError
+from harness.host.temporary import TemporaryDirectory
 from harness.record.figures import Figures
 from harness.regression.builds import BuildWorkers
 from harness.regression.measure import Measured
@@ -27,7 +28,6 @@ from harness.regression.system.sustained_load import fit_load
 from harness.regression.system.tally import Tally, Violated
 from harness.runs.system_plan import PlanOptions, base_plan
 from harness.system_kind import kind_for
-from harness.temporary import TemporaryDirectory
 
 BASE_SHARE = 0.25
 """The base is searched only to count its situations, for at most this share of the budget."""

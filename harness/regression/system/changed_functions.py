@@ -7,8 +7,8 @@ from collections.abc import Collection, Iterator, Mapping
 from pathlib import PurePosixPath
 from typing import NamedTuple
 
-from harness.backends.lines.coverage import Coverage, ProgramCoverage, from_bits, to_bits
-from harness.backends.lines.table import LineTable, Outline
+from harness.programs.lines.coverage import Coverage, ProgramCoverage, from_bits, to_bits
+from harness.programs.lines.table import LineTable, Outline
 from harness.regression.change import Change
 from harness.regression.changed_lines import Line
 from harness.regression.repository import Repository

@@ -10,9 +10,9 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from harness.backends.lines.coverage import read_coverage
-from harness.backends.virtual.kernel.call_log import count_calls
 from harness.checkers.case import Case
+from harness.programs.lines.coverage import read_coverage
+from harness.programs.virtual.kernel.call_log import count_calls
 from harness.record.rows import TIMED_OUT, RecordedRun
 from harness.record.safety import is_stall_rule
 from harness.record.scrubbing import WIRE

@@ -7,9 +7,9 @@ from pathlib import Path
 from harness.errors import HarnessFault, UserError
 from harness.failures.explaining.explain import explain_run
 from harness.failures.reproducing.other_failures import rerunning
+from harness.host.temporary import TemporaryDirectory
 from harness.record.store import new_run_directory
 from harness.runs.checking import check_run, render
-from harness.temporary import TemporaryDirectory
 from nemesis.plan import Plan
 
 

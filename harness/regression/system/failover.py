@@ -13,9 +13,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.backends.virtual.kernel.call_log import count_calls
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording
+from harness.programs.virtual.kernel.call_log import count_calls
 from harness.record.rows import RecordedRun
 from harness.regression.decision import RECOVERY
 from harness.regression.result import Failover

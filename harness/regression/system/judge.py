@@ -8,7 +8,6 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from harness.errors import UserError
-from harness.own_files import file_of
 from harness.regression.build_files import DOCUMENTS
 from harness.regression.builds import BuildFailed, BuildWorkers, Place
 from harness.regression.change import Change, find_change
@@ -24,6 +23,7 @@ from harness.regression.system.changed_functions import changed_numbers
 from harness.regression.system.scope.known import newly_known
 from harness.regression.system.stages import Settings, Stages
 from harness.runs.system_plan import PlanOptions, system_used
+from harness.systems.own_code.own_files import file_of
 
 
 class Request(NamedTuple):

@@ -5,10 +5,11 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
-from harness.backends.lines.coverage import Coverage
 from harness.errors import HarnessFault
 from harness.failures.reproducing.backend_choice import deterministic_backend
 from harness.failures.reproducing.other_failures import keep_failed_run
+from harness.host.temporary import TemporaryDirectory
+from harness.programs.lines.coverage import Coverage
 from harness.record.log_lines import reading_logs_once
 from harness.record.results import Results, Verdict
 from harness.regression.known_failures import known_findings_of
@@ -21,7 +22,6 @@ from harness.regression.system.service import Amounts
 from harness.regression.system.tally import Violated
 from harness.runs.execute import execute
 from harness.runs.failure_inbox import FailedRun
-from harness.temporary import TemporaryDirectory
 from nemesis.plan import Plan
 
 

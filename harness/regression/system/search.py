@@ -12,14 +12,15 @@ import msgspec
 from harness.api.continuing import Start
 from harness.api.planning import task_maker
 from harness.api.running import campaign
-from harness.backends.lines.coverage import Coverage
 from harness.campaigns.build import read_build
 from harness.campaigns.clock import CampaignClock
 from harness.campaigns.memory import CampaignMemory
 from harness.campaigns.tally import CampaignResult, CampaignState
 from harness.campaigns.views import restore_views
+from harness.failures.findings.finding import KNOWN, NEW
 from harness.failures.reproducing.backend_choice import deterministic_backend
-from harness.findings.finding import KNOWN, NEW
+from harness.host.temporary import TemporaryDirectory
+from harness.programs.lines.coverage import Coverage
 from harness.record.results import Verdict
 from harness.record.situations import situation_lines
 from harness.record.store import LATEST
@@ -30,7 +31,6 @@ from harness.regression.result import Broken, LineRuns, Reach, functions_never_r
 from harness.regression.survival import Reached, has_rare_situation
 from harness.regression.system.bench import Bench, Notebook, given_options
 from harness.regression.system.changed_functions import Aimed, executed_lines, without_aimed
-from harness.temporary import TemporaryDirectory
 from reports.text.caveats import caveats_of
 from reports.wording import count
 

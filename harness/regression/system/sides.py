@@ -4,7 +4,7 @@ import time
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from harness.backends.virtual.fingerprint import file_hashes
+from harness.programs.virtual.fingerprint import file_hashes
 from harness.regression import build_files
 from harness.regression.provenance import OtherBuildRan, Provenance
 from harness.regression.system.runs import CostRun

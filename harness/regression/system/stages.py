@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.backends.lines.coverage import Coverage
 from harness.errors import HarnessFault, UserError
+from harness.programs.lines.coverage import Coverage
 from harness.record.figures import Figures
 from harness.regression.builds import BuildFailed
 from harness.regression.change import Reference

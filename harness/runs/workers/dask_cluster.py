@@ -17,8 +17,8 @@ from contextlib import suppress
 from typing import Any
 
 from harness.errors import UserError, WorkersUnusable
-from harness.workers.deadline import seconds_left
-from harness.workers.worker import WorkerDied
+from harness.runs.workers.deadline import seconds_left
+from harness.runs.workers.worker import WorkerDied
 
 CONNECT_S = 10
 CLOSE_S = 2

@@ -18,7 +18,7 @@ from concurrent.futures import Executor
 from types import FrameType
 
 from harness.record.results import EXIT_INTERRUPTED
-from harness.workers.dropped_interrupts import raising_dropped_interrupts
+from harness.runs.workers.dropped_interrupts import raising_dropped_interrupts
 
 INTERRUPTS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 DUPLICATE_S = 1.0

@@ -13,8 +13,8 @@ from concurrent.futures import Executor, Future
 from functools import partial
 from typing import Any
 
-from harness.workers.interrupt import deferred_interrupts
-from harness.workers.worker import Worker, WorkerDied, encoded_call, flush_output, serve
+from harness.runs.workers.interrupt import deferred_interrupts
+from harness.runs.workers.worker import Worker, WorkerDied, encoded_call, flush_output, serve
 from paxos_impl.ipc.forking import forking
 
 

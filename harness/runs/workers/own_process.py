@@ -12,8 +12,8 @@ import weakref
 from collections.abc import Callable
 from typing import Any
 
-from harness.workers.pool import call_with_picklable_errors
-from harness.workers.worker import Worker, encoded_call, serve
+from harness.runs.workers.pool import call_with_picklable_errors
+from harness.runs.workers.worker import Worker, encoded_call, serve
 
 _thread = threading.local()
 

@@ -21,10 +21,10 @@ from itertools import islice
 from typing import Any, Self
 
 from harness.errors import HarnessFault
-from harness.workers.deadline import OutOfTime, seconds_left
-from harness.workers.interrupt import kill_workers, stop_workers
-from harness.workers.local_executor import LocalExecutor
-from harness.workers.worker import WorkerDied
+from harness.runs.workers.deadline import OutOfTime, seconds_left
+from harness.runs.workers.interrupt import kill_workers, stop_workers
+from harness.runs.workers.local_executor import LocalExecutor
+from harness.runs.workers.worker import WorkerDied
 
 __all__ = [
     "WORKER_BYTES",

@@ -10,7 +10,7 @@ from harness.errors import WorkersUnusable
 @functools.cache
 def code_hash() -> str:
     """SHA-256 of the source that decides what a run does, independent of where it is installed."""
-    root = Path(__file__).parents[2]
+    root = Path(__file__).parents[3]
     files = [path for package in ("paxos_impl", "nemesis", "harness") for path in (root / package).rglob("*.py")]
     return hashlib.sha256(b"".join(sorted(hashlib.sha256(path.read_bytes()).digest() for path in files))).hexdigest()
 
@@ -18,6 +18,6 @@ def code_hash() -> str:
 def must_have_code(code: str) -> None:
     if code and code != code_hash():
         raise WorkersUnusable(
-            f"a worker in {Path(__file__).parents[2]} runs other code than this machine (hash {code_hash()[:12]}, not "
+            f"a worker in {Path(__file__).parents[3]} runs other code than this machine (hash {code_hash()[:12]}, not "
             f"{code[:12]}); install the same version there"
         )

@@ -20,9 +20,9 @@ from typing import Any, NoReturn
 import psutil
 
 from harness.errors import HarnessFault
-from harness.ipc.children import EXIT_CRASHED, die_with_parent
-from harness.temporary import remove_leftovers
-from harness.workers.interrupt import unblock_interrupts
+from harness.host.children import EXIT_CRASHED, die_with_parent
+from harness.host.temporary import remove_leftovers
+from harness.runs.workers.interrupt import unblock_interrupts
 
 TICK_S = 0.25
 STOPPED_S = 5.0

@@ -1,6 +1,6 @@
 """Programs that speak the Maelstrom protocol (JSON lines on standard input and output), as run by `torture maelstrom`.
 
-This module has the clients. ``harness/backends/maelstrom`` starts the nodes and delivers their messages.
+This module has the clients. ``harness/foreign/maelstrom/backend`` starts the nodes and delivers their messages.
 """
 
 import itertools
@@ -9,8 +9,8 @@ import socket
 from contextlib import suppress
 from typing import Any
 
-from harness.maelstrom.services import MISSING, PRECONDITION
-from harness.maelstrom.setting import read_setting
+from harness.foreign.maelstrom.services import MISSING, PRECONDITION
+from harness.foreign.maelstrom.setting import read_setting
 from harness.systems.system import Cluster, Node, Refused, System
 
 ENVELOPE = {"type", "in_reply_to", "msg_id"}

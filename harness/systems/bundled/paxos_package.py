@@ -36,7 +36,7 @@ PACKET_BYTES = 1 << 16
 RETRY_NS = 3_000_000_000
 """How long the agents get to make up for a loss. The package's own retries wait for 2.5 s."""
 LEARNED = r"\*\*\* (?P<agent>\d+) logging result for instance (?P<key>\d+): (?P<value>.*)"
-_CHECKS = "harness.consensus.checkers.paxos_package"
+_CHECKS = "harness.programs.consensus.checkers.paxos_package"
 """A client process loads this file, and must not import the checkers."""
 _LEADER = 0
 _ALONE_PER_ROLE = 3

@@ -9,9 +9,9 @@ from collections.abc import Iterable
 from functools import partial
 from typing import Any, ClassVar, cast
 
+from harness.host.temporary import TemporaryDirectory
 from harness.systems.settings import OneOf
 from harness.systems.system import Cluster, Node, Refused, System
-from harness.temporary import TemporaryDirectory
 from paxos_impl import Admin, KeyValueStore, NotExecuted, StateMachine, connect, restore
 from paxos_impl import Client as LibraryClient
 
@@ -155,7 +155,9 @@ class _TypedClient:
     """Has a method for each command of the machine. Its annotations convert the arguments and the result."""
 
     def __init__(self, node: Node, cluster: Cluster, machine: type[StateMachine], timeout_s: float) -> None:
-        from harness.workloads.specified.machines import operation_names  # the key-value store does not need it
+        from harness.programs.servers.specifications.machines import (
+            operation_names,  # the key-value store does not need it
+        )
 
         client = connect(_addresses(node, cluster), secret=SECRET, timeout_s=timeout_s, machine=machine)
         self.close = client.close

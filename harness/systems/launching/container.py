@@ -9,20 +9,20 @@ from contextlib import suppress
 from functools import cache
 from pathlib import Path, PurePosixPath
 
-from harness.systems.containers.images.accounts import find_account
-from harness.systems.containers.images.paths import resolve_in
-from harness.systems.containers.images.root import Root
-from harness.systems.containers.images.signals import signal_number
 from harness.systems.image import Image
 from harness.systems.launching.placement import image_of
 from harness.systems.loading.find import folder_of
 from harness.systems.loading.from_plan import named_system
 from harness.systems.loading.hooks import images_of, roles_of, services_of
+from harness.systems.root_files.accounts import find_account
+from harness.systems.root_files.paths import resolve_in
+from harness.systems.root_files.root import Root
+from harness.systems.root_files.signals import signal_number
 from harness.systems.service import names_of, role_of
 from harness.systems.system import Cluster, Node, System
 from nemesis.plan import Plan, SystemUsed
-lazy from harness.systems.containers.images.cache import Unpacked, cached, local_image, obtain
-lazy from harness.systems.containers.images.layers import ImageError
+lazy from harness.programs.servers.containers.images.cache import Unpacked, cached, local_image, obtain
+lazy from harness.programs.servers.containers.images.layers import ImageError
 
 DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 SCRATCH_VOLUMES = ("/tmp", "/run", "/var/run", "/dev/shm")

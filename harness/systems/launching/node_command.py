@@ -10,13 +10,13 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from harness.systems.containers.images.root import Root
 from harness.systems.launching.container import Container
 from harness.systems.launching.placement import service_of, with_services
 from harness.systems.loading.find import SystemMistake, call_hook
 from harness.systems.loading.hooks import has_hook, images_of, node_roles
 from harness.systems.loading.secret_values import note_given
 from harness.systems.programs import search_path
+from harness.systems.root_files.root import Root
 from harness.systems.system import Cluster, Node, System
 from nemesis.plan.validation import is_name
 

@@ -23,20 +23,20 @@ from typing import Any
 import msgspec
 
 from harness.errors import UserError
-from harness.hidden_packages import SIBLINGS
-from harness.own_code import calls
-from harness.own_code.calls import NEVER_RUNS, UserCodeError, as_raised, call, is_generator_function, message_of
-from harness.own_code.modules import importing_first_from, keep_importable, run_as_module
-from harness.own_code.places import definition_of, line_of, place_of
-from harness.redaction.arguments import concealed_arguments
-from harness.redaction.masking import reveal
+from harness.host.hidden_packages import SIBLINGS
+from harness.host.trust import admit
+from harness.record.redaction.arguments import concealed_arguments
+from harness.record.redaction.masking import reveal
 from harness.systems.loading.declared import invalid_declarations, invalid_settings
 from harness.systems.loading.pickling import unpickled
+from harness.systems.own_code import calls
+from harness.systems.own_code.calls import NEVER_RUNS, UserCodeError, as_raised, call, is_generator_function, message_of
+from harness.systems.own_code.modules import importing_first_from, keep_importable, run_as_module
+from harness.systems.own_code.places import definition_of, line_of, place_of
 from harness.systems.settings import Between, allows
 from harness.systems.system import System
 from harness.systems.validation.member_checks import invalid_class, invalid_members
 from harness.systems.validation.member_types import unusable_values
-from harness.trust import admit
 from harness.workloads.specified.loading import is_state_machine
 from nemesis.plan import SystemUsed
 from nemesis.suggest import did_you_mean

@@ -4,9 +4,9 @@ from collections.abc import Iterable
 
 import msgspec
 
-from harness.own_files import file_of, is_own_file
 from harness.system_kind import kind_for
 from harness.systems.loading.find import load, located
+from harness.systems.own_code.own_files import file_of, is_own_file
 from harness.systems.planned_load import PlannedLoad
 from harness.systems.system import System, set_planned_load
 from harness.systems.validation.ignored_members import ignored_members

@@ -11,10 +11,10 @@ from types import CodeType
 from typing import Any
 
 from harness.errors import UserError
-from harness.introspection import signature
 from harness.system_kind import base_class_of, kind_declared_by
 from harness.systems.image import Image
 from harness.systems.loading.used_names import all_names
+from harness.systems.own_code.introspection import signature
 from harness.systems.service import Service
 from harness.systems.system import Cluster, Node, System
 from harness.workloads.catalogue import workload_name

@@ -12,11 +12,11 @@ from pathlib import Path
 from typing import Any
 
 from harness.errors import UserError
-from harness.own_code.calls import UserCodeError, call
-from harness.own_code.modules import keep_importable
-from harness.redaction.arguments import concealed_arguments
-from harness.redaction.masking import reveal
+from harness.record.redaction.arguments import concealed_arguments
+from harness.record.redaction.masking import reveal
 from harness.systems.loading.secret_pickle import dumps_without_secrets, loads_with_secrets
+from harness.systems.own_code.calls import UserCodeError, call
+from harness.systems.own_code.modules import keep_importable
 from harness.systems.system import System
 from nemesis.plan import SystemUsed
 

@@ -15,11 +15,11 @@ from functools import lru_cache
 from pathlib import Path
 from typing import NamedTuple
 
-from harness.files import is_shared_directory
-from harness.own_files import file_of, is_own_file
+from harness.host.files import is_shared_directory
 from harness.systems.loading.find import located
 from harness.systems.loading.from_plan import system_used
 from harness.systems.loading.imported_files import Import, files_of, imported_files, string_literals
+from harness.systems.own_code.own_files import file_of, is_own_file
 from nemesis.plan import Plan, SystemUsed
 from nemesis.user_code import UserCode
 

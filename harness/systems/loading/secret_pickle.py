@@ -3,7 +3,7 @@
 Pickle offers every object to the hook ``persistent_id``, and stores the hook's result instead, unless that is None.
 On loading, ``persistent_load`` turns this *stand-in* back into an object. There are two kinds: ``_ENVIRONMENT`` for
 ``os.environ``, and (masked text, the ``Variables`` that can unmask it) for a string that contains a secret.
-``harness/redaction/masking.py`` decides what a secret is. Maps of secrets go from the value to the variable's name.
+``harness/record/redaction/masking.py`` decides what a secret is. Maps of secrets go from the value to the variable's name.
 """
 
 import inspect
@@ -19,13 +19,13 @@ from typing import Any
 
 lazy import cloudpickle
 
-from harness.own_code.places import with_source
-from harness.redaction.credentials import can_be_secret, is_plain_word
-from harness.redaction.masking import PLACEHOLDER, Mask, looks_secret, reveal, shell_secrets
-from harness.redaction.secret_spellings import FRAGMENT_BYTES
-from harness.systems.containers.compose.variables import Variables, usage_of, variables_of
+from harness.record.redaction.credentials import can_be_secret, is_plain_word
+from harness.record.redaction.masking import PLACEHOLDER, Mask, looks_secret, reveal, shell_secrets
+from harness.record.redaction.secret_spellings import FRAGMENT_BYTES
 from harness.systems.loading.imported_files import imported_files, string_literals
 from harness.systems.loading.used_names import all_names
+from harness.systems.own_code.places import with_source
+from harness.systems.variables.variables import Variables, usage_of, variables_of
 
 _ENVIRONMENT = "os.environ"
 

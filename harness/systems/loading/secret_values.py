@@ -1,6 +1,6 @@
 """The secrets of a plan's code: in the variables that it uses, and in the files of its project.
 
-``harness/redaction/masking.py`` has the rule for variables, and ``harness/redaction/secret_files.py`` that for files.
+``harness/record/redaction/masking.py`` has the rule for variables, and ``harness/record/redaction/secret_files.py`` that for files.
 """
 
 import os
@@ -11,8 +11,8 @@ from contextvars import ContextVar
 from pathlib import Path
 
 from harness.errors import UserError
-from harness.files import is_shared_directory
-from harness.redaction.credentials import (
+from harness.host.files import is_shared_directory
+from harness.record.redaction.credentials import (
     PRIVATE_KEY,
     can_be_secret,
     credentials_in,
@@ -21,12 +21,16 @@ from harness.redaction.credentials import (
     private_keys_in,
     unused_name,
 )
-from harness.redaction.masking import PLACEHOLDER, SHELL_VARIABLE, looks_secret, secrets_of_program, shell_secrets
-from harness.redaction.secret_files import likely_secret_files, secrets_in_files, secrets_in_texts
-from harness.redaction.url_secrets import url_secrets
+from harness.record.redaction.masking import (
+    PLACEHOLDER,
+    SHELL_VARIABLE,
+    looks_secret,
+    secrets_of_program,
+    shell_secrets,
+)
+from harness.record.redaction.secret_files import likely_secret_files, secrets_in_files, secrets_in_texts
+from harness.record.redaction.url_secrets import url_secrets
 from harness.system_kind import kind_for
-from harness.systems.containers.compose.env_file import read_env_file
-from harness.systems.containers.compose.variables import Usage, usage_of, variables_of
 from harness.systems.image import Image
 from harness.systems.loading.find import folder_of, load
 from harness.systems.loading.from_plan import named_system
@@ -34,6 +38,8 @@ from harness.systems.loading.hooks import images_of, services_of
 from harness.systems.loading.plan_code import PlanCode, code_of, faults_and_checkers
 from harness.systems.service import Service
 from harness.systems.system import System
+from harness.systems.variables.env_file import read_env_file
+from harness.systems.variables.variables import Usage, usage_of, variables_of
 from nemesis.plan import Plan, SystemUsed
 
 CONFIGURATION_BYTES_MAX = 256 << 10

@@ -11,13 +11,13 @@ from types import ModuleType
 from typing import Any
 
 from harness.errors import UserError
-from harness.own_code import calls
-from harness.own_code.calls import NEVER_RUNS, UserCodeError, call, is_generator_function
-from harness.own_code.modules import keep_importable, run_as_module
-from harness.own_code.places import definition_of
-from harness.own_files import file_of, not_loadable
+from harness.host.trust import admit
 from harness.systems.loading.pickling import from_pickle, to_pickle
-from harness.trust import admit
+from harness.systems.own_code import calls
+from harness.systems.own_code.calls import NEVER_RUNS, UserCodeError, call, is_generator_function
+from harness.systems.own_code.modules import keep_importable, run_as_module
+from harness.systems.own_code.own_files import file_of, not_loadable
+from harness.systems.own_code.places import definition_of
 from nemesis.suggest import did_you_mean
 from nemesis.user_code import UserCode
 

@@ -15,9 +15,9 @@ from types import AsyncGeneratorType, GeneratorType
 from typing import Any
 
 from harness.errors import Interruption, UserError
-from harness.own_code.event_loop import awaited
-lazy from harness import time_limit
-lazy from harness.own_code.places import Place, definition_of, place_of
+from harness.systems.own_code.event_loop import awaited
+lazy from harness.host import time_limit
+lazy from harness.systems.own_code.places import Place, definition_of, place_of
 
 FAULT_LIMIT_S = 10.0
 HOOK_LIMIT_S = 60.0

@@ -14,7 +14,7 @@ from pathlib import Path
 from types import LazyImportType, ModuleType
 from typing import Any
 
-from harness.own_code.calls import UserCodeError, call
+from harness.systems.own_code.calls import UserCodeError, call
 
 
 def run_as_module(name: str, text: str, filename: str, **attributes: str) -> ModuleType:

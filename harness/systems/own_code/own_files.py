@@ -15,10 +15,10 @@ from typing import Any, overload
 
 import harness
 from harness.errors import UserError
-from harness.own_code.calls import UserCodeError, as_raised
-from harness.own_code.modules import keep_importable, run_as_module
-from harness.own_code.places import line_of
-from harness.trust import admit_file
+from harness.host.trust import admit_file
+from harness.systems.own_code.calls import UserCodeError, as_raised
+from harness.systems.own_code.modules import keep_importable, run_as_module
+from harness.systems.own_code.places import line_of
 
 
 def is_own_file(name: str) -> bool:

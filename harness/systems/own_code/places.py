@@ -10,7 +10,7 @@ from types import CodeType
 from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
-_ROOT = Path(__file__).parents[2]
+_ROOT = Path(__file__).parents[3]
 _OUR_PACKAGES = tuple(f"{_ROOT}/{package}/" for package in ("harness", "nemesis", "paxos_impl", "reports"))
 _OUR_SYSTEMS = (f"{_ROOT}/harness/systems/bundled/", f"{_ROOT}/harness/examples/")
 _pickled_lines: WeakKeyDictionary[CodeType, Mapping[int, str]] = WeakKeyDictionary()

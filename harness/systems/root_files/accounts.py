@@ -3,7 +3,7 @@
 from pathlib import Path
 from typing import NamedTuple
 
-from harness.systems.containers.images.paths import resolve_in
+from harness.systems.root_files.paths import resolve_in
 
 
 class Account(NamedTuple):

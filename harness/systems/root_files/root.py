@@ -6,7 +6,7 @@ from pathlib import Path
 
 import msgspec
 
-from harness.systems.containers.images.paths import copy_entry, resolve_in
+from harness.systems.root_files.paths import copy_entry, resolve_in
 
 
 class Root(msgspec.Struct, frozen=True):

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import msgspec
 
-from harness.consistency_levels import ISOLATION, LEVELS
+from harness.checkers.consistency_levels import ISOLATION, LEVELS
 from harness.system_kind import base_class_of, kind_declared_by
 from harness.systems.image import Image
 from harness.systems.loading.hooks import (

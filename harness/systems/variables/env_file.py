@@ -5,8 +5,8 @@ from collections.abc import Callable
 from pathlib import Path
 
 from harness.errors import UserError
-from harness.systems.containers.compose.interpolation import Lookup, escaped, interpolate
-from harness.systems.containers.compose.text_file import read_text
+from harness.systems.variables.interpolation import Lookup, escaped, interpolate
+from harness.systems.variables.text_file import read_text
 
 _BLANK = re.compile(r"(?:\s+|#.*)*+")  # white space and comments
 _NAME = re.compile(

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.errors import UserError
-from harness.redaction.credentials import (
+from harness.record.redaction.credentials import (
     Credential,
     can_be_secret,
     credentials_in,
@@ -19,7 +19,7 @@ from harness.redaction.credentials import (
     normalized,
     unused_name,
 )
-from harness.systems.containers.compose.interpolation import escaped, references
+from harness.systems.variables.interpolation import escaped, references
 
 PREFIX = "COMPOSE_"
 _FILLER = "\x01"
@@ -66,7 +66,7 @@ class LiteralSecrets:
 
 def read_secret(file: Path, label: str, variable: str) -> str:
     """Raises UserError."""
-    from harness.systems.containers.compose.document import (
+    from harness.programs.servers.containers.compose.document import (
         read_documents,  # few systems need YAML, which is slow to import
     )
 

@@ -9,11 +9,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 from harness.errors import UserError
-from harness.systems.containers.compose.env_file import read_env_file, read_raw_env_file
-from harness.systems.containers.compose.interpolation import interpolate
-from harness.systems.containers.compose.literal_secrets import read_secret
-from harness.systems.containers.compose.text_file import read_text
-from harness.systems.containers.compose.words import split_command
+from harness.systems.variables.env_file import read_env_file, read_raw_env_file
+from harness.systems.variables.interpolation import interpolate
+from harness.systems.variables.literal_secrets import read_secret
+from harness.systems.variables.text_file import read_text
+from harness.systems.variables.words import split_command
 
 BUNDLED_VALUES = ".torture-bundle.env"
 """In a bundle, this file beside the system file takes the place of the sender's shell."""

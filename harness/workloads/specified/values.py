@@ -20,8 +20,8 @@ from uuid import UUID
 
 import msgspec
 
-from harness.introspection import signature
-from harness.trust import admit
+from harness.host.trust import admit
+from harness.systems.own_code.introspection import signature
 from harness.workloads.specified.declarations import ANY
 
 RAISED = "<raised>"

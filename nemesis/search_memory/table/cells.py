@@ -11,10 +11,10 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from nemesis.strategies.storm.kinds import ACTION, CRASHES
-from nemesis.strategies.storm.memory import ELECTION, ELSEWHERE, JOIN, QUIET, STEADY, SURGE, TRANSFER, WITHOUT_FAULTS
-from nemesis.strategies.storm.table.counts import THEN_POWER_CUT, Context, Counts, Row, Section, Table
-from nemesis.strategies.storm.tuning import MOST_MISSES
+from nemesis.search_memory.kinds import ACTION, CRASHES
+from nemesis.search_memory.memory import ELECTION, ELSEWHERE, JOIN, QUIET, STEADY, SURGE, TRANSFER, WITHOUT_FAULTS
+from nemesis.search_memory.table.counts import THEN_POWER_CUT, Context, Counts, Row, Section, Table
+from nemesis.search_memory.tuning import MOST_MISSES
 from nemesis.triggers.call_marks import AFTER_SMALL_WRITE, LAST, LAST_GROWING, LAST_IN_A_ROW, Mark
 from nemesis.triggers.request_steps import ANY, RequestStep
 from nemesis.triggers.single_call import FILE_WAYS, WAYS, Cell

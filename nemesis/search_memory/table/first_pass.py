@@ -1,14 +1,14 @@
 """The *first pass* gives each known step one kill or power cut, before any step gets its other faults.
 
-Crash tests do that for the steps on the disk (``harness/campaigns/crash_images``), and runs for an application's
+Crash tests do that for the steps on the disk (``harness/programs/servers/crash_images/scheduling``), and runs for an application's
 requests. A step leaves the pass once its crash has been tried, even if that has missed.
 """
 
 from collections.abc import Iterable, Iterator
 
-from nemesis.strategies.storm.table.cells import REQUESTS, Entry, entries
-from nemesis.strategies.storm.table.counts import Table, Tested
-from nemesis.strategies.storm.table.situations import REPLAYED
+from nemesis.search_memory.table.cells import REQUESTS, Entry, entries
+from nemesis.search_memory.table.counts import Table, Tested
+from nemesis.search_memory.table.situations import REPLAYED
 from nemesis.triggers.request_steps import BACKGROUND, RequestStep
 from nemesis.triggers.single_call import KILL_AFTER, KILL_BEFORE
 

@@ -1,7 +1,7 @@
 """Lists the cells that a campaign tests outside its runs: crashes on copies of the disks, and errors in a replay.
 
 A crash at a write to the log may do no harm on a new node, and lose data once there is a snapshot. Each such state of
-the node is a *situation* (``harness/backends/virtual/disk/situations.py``). A cell stays open until all of its
+the node is a *situation* (``harness/programs/virtual/disk/situations.py``). A cell stays open until all of its
 situations have been tested.
 """
 
@@ -9,8 +9,8 @@ from collections import defaultdict
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from nemesis.strategies.storm.table.cells import State, entries
-from nemesis.strategies.storm.table.counts import Table, Tested
+from nemesis.search_memory.table.cells import State, entries
+from nemesis.search_memory.table.counts import Table, Tested
 from nemesis.triggers.single_call import Cell
 
 FIRST_START = "first start"

@@ -5,10 +5,10 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from nemesis.strategies.storm.table import first_pass
-from nemesis.strategies.storm.table.cells import LARGE_VALUES, REQUESTS, Entry, State, entries
-from nemesis.strategies.storm.table.counts import Table
-from nemesis.strategies.storm.table.situations import FIRST_START, REPLAYED, ListedCell, all_cells
+from nemesis.search_memory.table import first_pass
+from nemesis.search_memory.table.cells import LARGE_VALUES, REQUESTS, Entry, State, entries
+from nemesis.search_memory.table.counts import Table
+from nemesis.search_memory.table.situations import FIRST_START, REPLAYED, ListedCell, all_cells
 from nemesis.triggers.single_call import FILE_WAYS, REQUEST_WAYS
 
 MAX_NAMED = 100

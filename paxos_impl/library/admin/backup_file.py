@@ -8,8 +8,8 @@ from pathlib import Path
 import msgspec
 
 from paxos_impl.errors import SetupError
-from paxos_impl.process.admin.contents import Contents
-from paxos_impl.process.identity import sync_directory
+from paxos_impl.library.admin.contents import Contents
+from paxos_impl.library.identity import sync_directory
 
 _KIND = b"paxos_impl backup "
 _FIRST_LINE = _KIND + b"1\n"

@@ -11,9 +11,9 @@ from typing import Any
 
 import msgspec
 
+from paxos_impl.library.admin.contents import Contents
+from paxos_impl.library.safety.replica import LibraryReplica
 from paxos_impl.messages import BUSY, EXPIRED, NOT_LEADER, OK, Ballot, Command, Value, page_of_values
-from paxos_impl.process.admin.contents import Contents
-from paxos_impl.process.safety.replica import LibraryReplica
 from paxos_impl.proposing.states import LEADING
 from paxos_impl.runtime.component import Component
 

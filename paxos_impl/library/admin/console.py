@@ -10,13 +10,13 @@ from pathlib import Path
 import msgspec
 
 from paxos_impl.errors import NotExecuted, SetupError
+from paxos_impl.library.admin.backup_file import write_backup
+from paxos_impl.library.admin.backup_server import Page
+from paxos_impl.library.admin.contents import Contents
+from paxos_impl.library.admin.desk import BACKUP, PAGE, STATUS
+from paxos_impl.library.admin.link import Link
+from paxos_impl.library.admin.status import Finding, Report, Status, leader_among, summarise
 from paxos_impl.messages import BUSY, MALFORMED, OK, Reply, Value
-from paxos_impl.process.admin.backup_file import write_backup
-from paxos_impl.process.admin.backup_server import Page
-from paxos_impl.process.admin.contents import Contents
-from paxos_impl.process.admin.desk import BACKUP, PAGE, STATUS
-from paxos_impl.process.admin.link import Link
-from paxos_impl.process.admin.status import Finding, Report, Status, leader_among, summarise
 
 PAUSE_S = 0.05
 _ELECTION_S = 2.0

@@ -7,12 +7,12 @@ refuses it like any unknown command, and so still shows whether it leads.
 from collections.abc import Callable
 from typing import Any
 
+from paxos_impl.library.admin.backup_server import BackupServer
+from paxos_impl.library.admin.status import Report
+from paxos_impl.library.safety.learners import LibraryLearner
+from paxos_impl.library.safety.replica import LibraryReplica
 from paxos_impl.messages import MALFORMED, OK, Command, Reply, Request
 from paxos_impl.parts import Parts
-from paxos_impl.process.admin.backup_server import BackupServer
-from paxos_impl.process.admin.status import Report
-from paxos_impl.process.safety.learners import LibraryLearner
-from paxos_impl.process.safety.replica import LibraryReplica
 from paxos_impl.proposer import Proposer
 from paxos_impl.proposing.states import LEADING
 from paxos_impl.runtime.agent import Agent, Handler

@@ -5,8 +5,8 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterable
 from typing import Any
 
+from paxos_impl.library.admin.desk import INQUIRY
 from paxos_impl.messages import CLIENT_SERIAL_BITS, AnyMessage, ChangeMembers, Command, MembersReply, Reply, Request
-from paxos_impl.process.admin.desk import INQUIRY
 from paxos_impl.process.network import ClientNetwork
 
 ANSWER_S = 2.0

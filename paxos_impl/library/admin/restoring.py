@@ -8,15 +8,15 @@ from contextlib import closing
 from pathlib import Path
 
 from paxos_impl.errors import SetupError
-from paxos_impl.process.admin.backup_file import read_backup
-from paxos_impl.process.admin.contents import first_checkpoint
+from paxos_impl.library.admin.backup_file import read_backup
+from paxos_impl.library.admin.contents import first_checkpoint
+from paxos_impl.library.founding import NodeRecord, record_cluster
+from paxos_impl.library.identity import LOCAL_CLUSTER, DirectoryLock, Identity, make_directory, write_identity
+from paxos_impl.library.safety.history import FILE_NAME as HISTORY_NAME
+from paxos_impl.library.tcp.addresses import parse_address, parse_addresses
+from paxos_impl.library.tcp.client_network import DEFAULT_CLUSTER
+from paxos_impl.library.tcp.roster import position_of
 from paxos_impl.process.files import DirectoryFiles
-from paxos_impl.process.founding import NodeRecord, record_cluster
-from paxos_impl.process.identity import LOCAL_CLUSTER, DirectoryLock, Identity, make_directory, write_identity
-from paxos_impl.process.safety.history import FILE_NAME as HISTORY_NAME
-from paxos_impl.process.tcp.addresses import parse_address, parse_addresses
-from paxos_impl.process.tcp.client_network import DEFAULT_CLUSTER
-from paxos_impl.process.tcp.roster import position_of
 from paxos_impl.settings import Settings, make_configs
 from paxos_impl.storage.log import Checkpoint, checkpoint_name, frame_in_pieces
 from paxos_impl.storage.marker import FIRST_MARKER

@@ -14,12 +14,12 @@ from msgspec.structs import replace
 
 from paxos_impl.errors import SetupError
 from paxos_impl.learning.chosen import read_chosen
+from paxos_impl.library.admin.backup_file import write_backup
+from paxos_impl.library.admin.contents import Contents
+from paxos_impl.library.identity import FILE_NAME, LOCAL_CLUSTER, DirectoryLock, Identity, are_strangers, read_identity
+from paxos_impl.library.safety.history import History
+from paxos_impl.library.safety.replay import ReadOnlyFiles
 from paxos_impl.messages import Ballot, Value
-from paxos_impl.process.admin.backup_file import write_backup
-from paxos_impl.process.admin.contents import Contents
-from paxos_impl.process.identity import FILE_NAME, LOCAL_CLUSTER, DirectoryLock, Identity, are_strangers, read_identity
-from paxos_impl.process.safety.history import History
-from paxos_impl.process.safety.replay import ReadOnlyFiles
 from paxos_impl.storage.log import AnyRecord, Checkpoint, ChosenRecord, Log, StorageFault, VoteRecord
 
 PathName = str | os.PathLike[str]

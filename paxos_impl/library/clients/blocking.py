@@ -8,9 +8,9 @@ from typing import Any, Concatenate, Self, overload
 
 from paxos_impl.errors import CallError, NotExecuted, SetupError
 from paxos_impl.library.call_codec import CallCodec
-from paxos_impl.process.clients.channel import CLOSED, RETRY_NS, Answer, Channel, not_executed
-from paxos_impl.process.clients.passing import passable
-from paxos_impl.process.clients.pool import Pool
+from paxos_impl.library.clients.channel import CLOSED, RETRY_NS, Answer, Channel, not_executed
+from paxos_impl.library.clients.passing import passable
+from paxos_impl.library.clients.pool import Pool
 from paxos_impl.process.network import ClientNetwork
 from paxos_impl.state_machine import StateMachine
 

@@ -11,9 +11,9 @@ from paxos_impl import defaults
 from paxos_impl.client import Finished
 from paxos_impl.errors import CallError, NotExecuted, OutcomeUnknown
 from paxos_impl.library.calls import CALL
+from paxos_impl.library.clients.retries import Retries
+from paxos_impl.library.clients.session import CallSession
 from paxos_impl.messages import CLIENT_SERIAL_BITS, OK, AnyMessage, Reply
-from paxos_impl.process.clients.retries import Retries
-from paxos_impl.process.clients.session import CallSession
 from paxos_impl.process.network import ClientNetwork
 from paxos_impl.runtime.config import ClientConfig
 

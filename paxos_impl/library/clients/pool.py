@@ -16,7 +16,7 @@ from contextlib import suppress
 from multiprocessing.util import Finalize
 
 from paxos_impl.errors import NotExecuted, SetupError
-from paxos_impl.process.clients.channel import CLOSED, Channel, not_executed
+from paxos_impl.library.clients.channel import CLOSED, Channel, not_executed
 from paxos_impl.process.network import ClientNetwork
 
 TIMEOUT_S = 10.0

@@ -9,8 +9,8 @@ Rules
 """
 
 from paxos_impl.client import Finished
+from paxos_impl.library.clients.session import CallSession
 from paxos_impl.messages import Reply
-from paxos_impl.process.clients.session import CallSession
 
 SCOUTS_FACTOR = 4
 SCOUTS_MAX = 1024

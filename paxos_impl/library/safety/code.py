@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Self
 
 from paxos_impl.errors import SetupError
+from paxos_impl.library.safety.inputs import Inputs
 from paxos_impl.library.stores import CallStore, HistoryDiffers, make_store
-from paxos_impl.process.safety.inputs import Inputs
 from paxos_impl.runtime.context import Context
 from paxos_impl.state.kv import KeyValueStore
 from paxos_impl.state_machine import StateMachine

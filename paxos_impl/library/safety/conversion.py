@@ -10,12 +10,12 @@ from typing import Any
 import msgspec
 
 from paxos_impl.library.readers import Validator
+from paxos_impl.library.safety.fingerprints import Fingerprint, attribute_of, sum_attributes
+from paxos_impl.library.safety.shapes import attributes_of
 from paxos_impl.library.schema import Schema, Type, default_of
 from paxos_impl.library.stores import SCHEMA_KEY, STATE_KEY
 from paxos_impl.library.transition import describe, transition_from
 from paxos_impl.library.values import pack, unpack
-from paxos_impl.process.safety.fingerprints import Fingerprint, attribute_of, sum_attributes
-from paxos_impl.process.safety.shapes import attributes_of
 from paxos_impl.state_machine import StateMachine, has_typed_state
 
 _EMPTY_SUMS = {sum_attributes({"": value}, None)[""] for value in (None, False, 0, 0.0, "", b"", ())}

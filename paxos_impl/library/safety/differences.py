@@ -5,7 +5,7 @@ from collections import defaultdict, deque
 from collections.abc import Iterator
 from typing import Any
 
-from paxos_impl.process.safety.shapes import Shape, attributes_of, content_of, is_mutable, shape_of
+from paxos_impl.library.safety.shapes import Shape, attributes_of, content_of, is_mutable, shape_of
 
 _SIMPLE = frozenset({str, int, bytes, bool, type(None)})
 _MISSING = object()

@@ -10,12 +10,12 @@ from typing import Any
 import msgspec
 
 from paxos_impl.library.attributes import attributes_of as declarations_of
+from paxos_impl.library.safety.differences import Comparison
+from paxos_impl.library.safety.fingerprints import Fingerprint, sum_attributes, sum_without_order
+from paxos_impl.library.safety.inputs import Inputs
+from paxos_impl.library.safety.outside import OutsideVariables
+from paxos_impl.library.safety.shapes import Shape, attributes_of, plain_attributes_of, shape_of
 from paxos_impl.library.stores import STATE_KEY, CallStore, StateMachineError
-from paxos_impl.process.safety.differences import Comparison
-from paxos_impl.process.safety.fingerprints import Fingerprint, sum_attributes, sum_without_order
-from paxos_impl.process.safety.inputs import Inputs
-from paxos_impl.process.safety.outside import OutsideVariables
-from paxos_impl.process.safety.shapes import Shape, attributes_of, plain_attributes_of, shape_of
 from paxos_impl.state.kv import KeyValueStore
 from paxos_impl.state_machine import has_typed_state
 

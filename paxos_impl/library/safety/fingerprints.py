@@ -8,8 +8,8 @@ from typing import Any
 
 import msgspec
 
+from paxos_impl.library.safety.shapes import Shape, attributes_of, content_of, is_mutable, shape_of
 from paxos_impl.library.values import SCALARS
-from paxos_impl.process.safety.shapes import Shape, attributes_of, content_of, is_mutable, shape_of
 
 _SUM_BYTES = 6
 _MODULUS = 1 << 8 * _SUM_BYTES

@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import NoReturn
 
 from paxos_impl.ipc.forking import forking
-from paxos_impl.process.descriptors import drop_descriptors, open_descriptors
+from paxos_impl.library.descriptors import drop_descriptors, open_descriptors
 
 _PARENT_CHECK_S = 0.2
 _READ_BYTES = 1 << 16

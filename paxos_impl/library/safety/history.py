@@ -17,8 +17,8 @@ from contextlib import suppress
 
 import msgspec
 
+from paxos_impl.library.safety.fingerprints import Fingerprint
 from paxos_impl.messages import Value
-from paxos_impl.process.safety.fingerprints import Fingerprint
 from paxos_impl.storage.files import Files
 
 FILE_NAME = "history"

@@ -25,8 +25,8 @@ from pathlib import Path
 from types import CellType, CodeType, FunctionType, LazyImportType, ModuleType
 from typing import Any
 
-from paxos_impl.process.safety.origins import file_of, is_data, is_own, is_standard, variables_of
-from paxos_impl.process.safety.shapes import Shape, attributes_of, content_of, shape_of
+from paxos_impl.library.safety.origins import file_of, is_data, is_own, is_standard, variables_of
+from paxos_impl.library.safety.shapes import Shape, attributes_of, content_of, shape_of
 
 HASH_SEED = "hash seed"
 _WRAPPED = ("__wrapped__", "__func__", "fget", "fset", "func", "args", "keywords")

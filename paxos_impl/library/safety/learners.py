@@ -13,17 +13,15 @@ from contextlib import suppress
 from paxos_impl.learning.tally import QuorumTest, Tally
 from paxos_impl.library.attributes import attributes_of
 from paxos_impl.library.comparing import ComparingLearner, ResultsDiffer, name_operations
-from paxos_impl.library.stores import HistoryDiffers, StateMachineError
-from paxos_impl.messages import Reply, Value
-from paxos_impl.process.safety.code import program_of
-from paxos_impl.process.safety.fingerprints import Fingerprint
-from paxos_impl.process.safety.history import ANY_VERSION, Forecast, History, Owner, Results, State, identify
-from paxos_impl.process.safety.peer_states import PeerStates
-from paxos_impl.process.safety.rollout import Rollout
-from paxos_impl.process.safety.slices import SlicingApplier
-from paxos_impl.process.safety.snapshots import CheckedSnapshots
-from paxos_impl.process.safety.state_sums import StateSums
-from paxos_impl.process.safety.versions import (
+from paxos_impl.library.safety.code import program_of
+from paxos_impl.library.safety.fingerprints import Fingerprint
+from paxos_impl.library.safety.history import ANY_VERSION, Forecast, History, Owner, Results, State, identify
+from paxos_impl.library.safety.peer_states import PeerStates
+from paxos_impl.library.safety.rollout import Rollout
+from paxos_impl.library.safety.slices import SlicingApplier
+from paxos_impl.library.safety.snapshots import CheckedSnapshots
+from paxos_impl.library.safety.state_sums import StateSums
+from paxos_impl.library.safety.versions import (
     COMPARE_STATES,
     EXAMINE,
     NEW_CHECKSUM,
@@ -31,6 +29,8 @@ from paxos_impl.process.safety.versions import (
     UPGRADE,
     VersionedState,
 )
+from paxos_impl.library.stores import HistoryDiffers, StateMachineError
+from paxos_impl.messages import Reply, Value
 from paxos_impl.runtime.context import Context
 from paxos_impl.state.sessions import StateMachine
 from paxos_impl.state_machine import has_typed_state

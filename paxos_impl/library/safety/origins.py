@@ -8,7 +8,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
-from paxos_impl.process.safety.shapes import Shape, shape_of
+from paxos_impl.library.safety.shapes import Shape, shape_of
 
 _LIBRARY = tuple(f"{Path(__file__).parents[3] / name}/" for name in ("paxos_impl", "harness", "nemesis", "reports"))
 

@@ -20,9 +20,9 @@ from functools import cache, partial
 from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
-from paxos_impl.process.safety.origins import is_data, is_own
-from paxos_impl.process.safety.shapes import Shape, attributes_of, content_of, shape_of
-from paxos_impl.process.safety.watchdog import frames_of_command
+from paxos_impl.library.safety.origins import is_data, is_own
+from paxos_impl.library.safety.shapes import Shape, attributes_of, content_of, shape_of
+from paxos_impl.library.safety.watchdog import frames_of_command
 
 _watchers: weakref.WeakSet[OutsideVariables] = weakref.WeakSet()
 

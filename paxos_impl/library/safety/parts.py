@@ -6,14 +6,14 @@ from typing import Any
 
 from paxos_impl.errors import SetupError
 from paxos_impl.library.calls import CallApplier, CallReads, CallRequests
+from paxos_impl.library.safety.code import Program
+from paxos_impl.library.safety.learners import CheckingLearner, LibraryLearner
+from paxos_impl.library.safety.replica import LibraryReplica, WatchedReads
+from paxos_impl.library.safety.slices import SlicingApplier
+from paxos_impl.library.safety.snapshots import CheckedSnapshots
+from paxos_impl.library.safety.versions import SchemaProposer, UpgradingProposer, VersionedState
 from paxos_impl.library.stores import StateMachineError
 from paxos_impl.parts import CORRECT, Parts
-from paxos_impl.process.safety.code import Program
-from paxos_impl.process.safety.learners import CheckingLearner, LibraryLearner
-from paxos_impl.process.safety.replica import LibraryReplica, WatchedReads
-from paxos_impl.process.safety.slices import SlicingApplier
-from paxos_impl.process.safety.snapshots import CheckedSnapshots
-from paxos_impl.process.safety.versions import SchemaProposer, UpgradingProposer, VersionedState
 from paxos_impl.settings import Settings
 from paxos_impl.state_machine import StateMachine
 

@@ -10,9 +10,9 @@ from collections.abc import Callable, Collection
 
 import msgspec
 
+from paxos_impl.library.safety.code import program_of
+from paxos_impl.library.safety.fingerprints import Fingerprint
 from paxos_impl.messages import Reply
-from paxos_impl.process.safety.code import program_of
-from paxos_impl.process.safety.fingerprints import Fingerprint
 from paxos_impl.runtime.component import Component
 from paxos_impl.runtime.context import Context
 

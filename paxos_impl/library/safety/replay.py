@@ -12,25 +12,25 @@ from paxos_impl.errors import SetupError
 from paxos_impl.library.attributes import restored_values
 from paxos_impl.library.calls import CALL, has_calls
 from paxos_impl.library.comparing import name_operations
+from paxos_impl.library.identity import FILE_NAME
+from paxos_impl.library.safety.code import Program
+from paxos_impl.library.safety.conversion import lost_attributes, lost_fields
+from paxos_impl.library.safety.faithful import Examiner
+from paxos_impl.library.safety.fingerprints import Fingerprint, sum_attributes
+from paxos_impl.library.safety.forked import Forked
+from paxos_impl.library.safety.history import History, State, identify
+from paxos_impl.library.safety.inputs import HASH_SEED
+from paxos_impl.library.safety.learners import CheckingLearner, LibraryLearner
+from paxos_impl.library.safety.rollout import describe_filling
+from paxos_impl.library.safety.shapes import attributes_of
+from paxos_impl.library.safety.unverified import Observation, execute_reordered, in_fork
+from paxos_impl.library.safety.versions import UPGRADE
+from paxos_impl.library.safety.watchdog import watching_commands
 from paxos_impl.library.stores import HistoryDiffers, StateMachineError
 from paxos_impl.messages import Value
 from paxos_impl.parts import Parts
 from paxos_impl.process.files import own_names
-from paxos_impl.process.identity import FILE_NAME
 from paxos_impl.process.monitor import Monitor
-from paxos_impl.process.safety.code import Program
-from paxos_impl.process.safety.conversion import lost_attributes, lost_fields
-from paxos_impl.process.safety.faithful import Examiner
-from paxos_impl.process.safety.fingerprints import Fingerprint, sum_attributes
-from paxos_impl.process.safety.forked import Forked
-from paxos_impl.process.safety.history import History, State, identify
-from paxos_impl.process.safety.inputs import HASH_SEED
-from paxos_impl.process.safety.learners import CheckingLearner, LibraryLearner
-from paxos_impl.process.safety.rollout import describe_filling
-from paxos_impl.process.safety.shapes import attributes_of
-from paxos_impl.process.safety.unverified import Observation, execute_reordered, in_fork
-from paxos_impl.process.safety.versions import UPGRADE
-from paxos_impl.process.safety.watchdog import watching_commands
 from paxos_impl.runtime.config import Config
 from paxos_impl.state.sessions import APPLIED, StateImage
 from paxos_impl.state_machine import StateMachine, has_typed_state

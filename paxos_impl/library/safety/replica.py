@@ -11,9 +11,9 @@ from paxos_impl.acceptor import Acceptor
 from paxos_impl.extensions.reads import WaitingRead
 from paxos_impl.learner import Learner
 from paxos_impl.library.calls import CallReads
+from paxos_impl.library.safety.learners import LibraryLearner
+from paxos_impl.library.safety.versions import UpgradingProposer
 from paxos_impl.messages import StateChecksum
-from paxos_impl.process.safety.learners import LibraryLearner
-from paxos_impl.process.safety.versions import UpgradingProposer
 from paxos_impl.proposer import Proposer
 from paxos_impl.replica import Replica
 from paxos_impl.runtime.context import Context

@@ -14,11 +14,11 @@ from collections.abc import Collection
 
 from paxos_impl.library.attributes import attributes_of
 from paxos_impl.library.calls import has_calls
-from paxos_impl.process.safety.code import Code, program_of
-from paxos_impl.process.safety.fingerprints import attribute_of
-from paxos_impl.process.safety.peer_states import PeerStates
-from paxos_impl.process.safety.snapshots import CheckedSnapshots
-from paxos_impl.process.safety.versions import VersionedState
+from paxos_impl.library.safety.code import Code, program_of
+from paxos_impl.library.safety.fingerprints import attribute_of
+from paxos_impl.library.safety.peer_states import PeerStates
+from paxos_impl.library.safety.snapshots import CheckedSnapshots
+from paxos_impl.library.safety.versions import VersionedState
 from paxos_impl.runtime.component import Component
 from paxos_impl.runtime.context import Context
 from paxos_impl.state_machine import has_typed_commands, has_typed_state

@@ -6,7 +6,7 @@ import threading
 from types import FrameType
 from typing import Any
 
-from paxos_impl.process.safety.watchdog import frames_of_command
+from paxos_impl.library.safety.watchdog import frames_of_command
 
 GRACE_S = 5.0
 """A command that runs this long after the signal ends with its process, as in a crash."""

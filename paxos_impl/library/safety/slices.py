@@ -9,11 +9,11 @@ import msgspec
 
 from paxos_impl.learning.applier import FORGET_EVERY
 from paxos_impl.library.calls import UNENCODABLE, CallApplier, decode, encode
+from paxos_impl.library.safety.fingerprints import sum_without_order
+from paxos_impl.library.safety.versions import VersionedState
+from paxos_impl.library.safety.watchdog import running_time
 from paxos_impl.library.values import unpack
 from paxos_impl.messages import Value
-from paxos_impl.process.safety.fingerprints import sum_without_order
-from paxos_impl.process.safety.versions import VersionedState
-from paxos_impl.process.safety.watchdog import running_time
 from paxos_impl.runtime.context import Context
 from paxos_impl.state.sessions import Outcome, StateMachine
 

@@ -16,11 +16,11 @@ from typing import Any
 import msgspec
 
 from paxos_impl.learning.snapshots import Snapshots
+from paxos_impl.library.safety.code import program_of
+from paxos_impl.library.safety.faithful import Examiner, Findings
+from paxos_impl.library.safety.fingerprints import Fingerprint
+from paxos_impl.library.safety.forked import Forked
 from paxos_impl.library.stores import StateMachineError
-from paxos_impl.process.safety.code import program_of
-from paxos_impl.process.safety.faithful import Examiner, Findings
-from paxos_impl.process.safety.fingerprints import Fingerprint
-from paxos_impl.process.safety.forked import Forked
 from paxos_impl.runtime.context import Context
 
 NS_PER_BYTE = 40

@@ -17,13 +17,13 @@ from typing import Any, Self
 
 import msgspec
 
+from paxos_impl.library.safety.fingerprints import Fingerprint
+from paxos_impl.library.safety.forked import Forked
+from paxos_impl.library.safety.inputs import sum_code
+from paxos_impl.library.safety.origins import file_of, is_standard
+from paxos_impl.library.safety.outside import monitoring_tool
+from paxos_impl.library.safety.watchdog import frames_of_command
 from paxos_impl.library.stores import HistoryDiffers
-from paxos_impl.process.safety.fingerprints import Fingerprint
-from paxos_impl.process.safety.forked import Forked
-from paxos_impl.process.safety.inputs import sum_code
-from paxos_impl.process.safety.origins import file_of, is_standard
-from paxos_impl.process.safety.outside import monitoring_tool
-from paxos_impl.process.safety.watchdog import frames_of_command
 
 _READS_VARIABLE = type(os.environ).__getitem__.__code__
 _ATTEMPTS = 20

@@ -19,8 +19,8 @@ import msgspec
 from paxos_impl.extensions.decrees import CHECKSUM, CHECKSUMS
 from paxos_impl.library.calls import AWAITS_UPGRADE, CALL, CallSessions
 from paxos_impl.library.old_meanings import LEVEL, meaning_of
+from paxos_impl.library.safety.code import Code, program_of
 from paxos_impl.messages import BUSY, Ballot, Command, StateChecksum
-from paxos_impl.process.safety.code import Code, program_of
 from paxos_impl.proposer import Proposer
 from paxos_impl.proposing.promises import PromiseBook
 from paxos_impl.proposing.states import LEADING

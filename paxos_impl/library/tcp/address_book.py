@@ -6,11 +6,11 @@ from copy import copy
 from ssl import SSLContext
 
 from paxos_impl.errors import SetupError
-from paxos_impl.process.identity import are_strangers
-from paxos_impl.process.tcp.addresses import Address, parse_address, parse_addresses
-from paxos_impl.process.tcp.credentials import Credentials
-from paxos_impl.process.tcp.lookup import Lookup
-from paxos_impl.process.tcp.wire import BadInput, Hello
+from paxos_impl.library.identity import are_strangers
+from paxos_impl.library.tcp.addresses import Address, parse_address, parse_addresses
+from paxos_impl.library.tcp.credentials import Credentials
+from paxos_impl.library.tcp.lookup import Lookup
+from paxos_impl.library.tcp.wire import BadInput, Hello
 
 _QUICK_LOOKUP_S = 0.01
 

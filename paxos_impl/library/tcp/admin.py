@@ -8,17 +8,17 @@ from contextlib import closing
 from ssl import SSLContext
 
 from paxos_impl.errors import NotExecuted, OutcomeUnknown, SetupError
+from paxos_impl.library.admin.console import PAUSE_S, Console, report_of, result_of
+from paxos_impl.library.admin.desk import DIGEST, ENROL
+from paxos_impl.library.admin.link import ANSWER_S, Link
+from paxos_impl.library.admin.status import Finding, summarise
+from paxos_impl.library.tcp.addresses import parse_address, parse_addresses
+from paxos_impl.library.tcp.admin_link import TcpLink
+from paxos_impl.library.tcp.client_network import DEFAULT_CLUSTER
+from paxos_impl.library.tcp.credentials import credentials_of
+from paxos_impl.library.tcp.roster import Roster
+from paxos_impl.library.tcp.wire import Hello
 from paxos_impl.messages import BUSY, MALFORMED, NO_NODE, OK, UNKNOWN_SLOT
-from paxos_impl.process.admin.console import PAUSE_S, Console, report_of, result_of
-from paxos_impl.process.admin.desk import DIGEST, ENROL
-from paxos_impl.process.admin.link import ANSWER_S, Link
-from paxos_impl.process.admin.status import Finding, summarise
-from paxos_impl.process.tcp.addresses import parse_address, parse_addresses
-from paxos_impl.process.tcp.admin_link import TcpLink
-from paxos_impl.process.tcp.client_network import DEFAULT_CLUSTER
-from paxos_impl.process.tcp.credentials import credentials_of
-from paxos_impl.process.tcp.roster import Roster
-from paxos_impl.process.tcp.wire import Hello
 from paxos_impl.settings import NODES_MAX
 
 TIMEOUT_S = 30.0

@@ -8,11 +8,11 @@ from pathlib import Path
 import msgspec
 
 from paxos_impl.errors import CallError, SetupError
-from paxos_impl.process.admin.restoring import restore
-from paxos_impl.process.admin.salvage import backup_directory
-from paxos_impl.process.admin.status import Status
-from paxos_impl.process.tcp.admin import TIMEOUT_S, Admin
-from paxos_impl.process.tcp.options import (
+from paxos_impl.library.admin.restoring import restore
+from paxos_impl.library.admin.salvage import backup_directory
+from paxos_impl.library.admin.status import Status
+from paxos_impl.library.tcp.admin import TIMEOUT_S, Admin
+from paxos_impl.library.tcp.options import (
     EXIT_FAILED,
     EXIT_USAGE,
     PROGRAM,

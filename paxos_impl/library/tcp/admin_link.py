@@ -4,15 +4,15 @@ import select
 from collections.abc import Callable
 from typing import Any
 
+from paxos_impl.library.admin.link import Link
+from paxos_impl.library.tcp import wire
+from paxos_impl.library.tcp.addresses import Address, Resolved
+from paxos_impl.library.tcp.credentials import Credentials
+from paxos_impl.library.tcp.stream import Stream
+from paxos_impl.library.tcp.wire import BadInput
 from paxos_impl.messages import AnyMessage
-from paxos_impl.process.admin.link import Link
 from paxos_impl.process.mailbox import UNREADABLE
 from paxos_impl.process.network import random_client_address
-from paxos_impl.process.tcp import wire
-from paxos_impl.process.tcp.addresses import Address, Resolved
-from paxos_impl.process.tcp.credentials import Credentials
-from paxos_impl.process.tcp.stream import Stream
-from paxos_impl.process.tcp.wire import BadInput
 
 
 class TcpLink(Link):

@@ -13,11 +13,11 @@ from pathlib import Path
 from typing import NoReturn
 
 from paxos_impl.errors import SetupError
+from paxos_impl.library.identity import Identity, are_strangers, write_identity
+from paxos_impl.library.tcp.addresses import Address, parse_address
+from paxos_impl.library.tcp.roster import fits_greeting
+from paxos_impl.library.tcp.wire import NO_POSITION, VERSION, Hello, LogPosition, Refusal, Sighting
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, LAST_ADDRESS, NO_NODE
-from paxos_impl.process.identity import Identity, are_strangers, write_identity
-from paxos_impl.process.tcp.addresses import Address, parse_address
-from paxos_impl.process.tcp.roster import fits_greeting
-from paxos_impl.process.tcp.wire import NO_POSITION, VERSION, Hello, LogPosition, Refusal, Sighting
 from paxos_impl.storage.log import StorageFault
 
 _FOREIGN = "the directories belong to different clusters; a restored cluster is a new one"

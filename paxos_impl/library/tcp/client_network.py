@@ -6,14 +6,14 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from paxos_impl.library.tcp import wire
+from paxos_impl.library.tcp.address_book import AddressBook
+from paxos_impl.library.tcp.lookup import Lookup
+from paxos_impl.library.tcp.stream import Stream
+from paxos_impl.library.tcp.wire import BadInput
 from paxos_impl.messages import NO_NODE, NOT_LEADER, AnyMessage, Reply, Request
 from paxos_impl.process.mailbox import UNREADABLE
 from paxos_impl.process.network import Delivery, random_client_address
-from paxos_impl.process.tcp import wire
-from paxos_impl.process.tcp.address_book import AddressBook
-from paxos_impl.process.tcp.lookup import Lookup
-from paxos_impl.process.tcp.stream import Stream
-from paxos_impl.process.tcp.wire import BadInput
 
 DEFAULT_CLUSTER = "paxos"
 SILENCE_S = 2.0

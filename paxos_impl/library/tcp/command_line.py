@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from paxos_impl.errors import NodeFailed, SetupError
-from paxos_impl.process.tcp import admin_commands
-from paxos_impl.process.tcp.credentials import Secret
-from paxos_impl.process.tcp.machine_loader import load_machine
-from paxos_impl.process.tcp.options import (
+from paxos_impl.library.tcp import admin_commands
+from paxos_impl.library.tcp.credentials import Secret
+from paxos_impl.library.tcp.machine_loader import load_machine
+from paxos_impl.library.tcp.options import (
     EXIT_FAILED,
     EXIT_USAGE,
     PROGRAM,
@@ -18,7 +18,7 @@ from paxos_impl.process.tcp.options import (
     add_tls_options,
     tls_contexts,
 )
-from paxos_impl.process.tcp.server import init_directory, serve
+from paxos_impl.library.tcp.server import init_directory, serve
 from paxos_impl.settings import Settings
 
 

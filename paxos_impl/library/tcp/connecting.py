@@ -4,13 +4,13 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from ssl import SSLContext
 
-from paxos_impl.process.clients.blocking import Client
-from paxos_impl.process.clients.pool import TIMEOUT_S
-from paxos_impl.process.tcp.address_book import AddressBook
-from paxos_impl.process.tcp.client_network import DEFAULT_CLUSTER, TcpClientNetwork
-from paxos_impl.process.tcp.credentials import credentials_of
+from paxos_impl.library.clients.blocking import Client
+from paxos_impl.library.clients.pool import TIMEOUT_S
+from paxos_impl.library.tcp.address_book import AddressBook
+from paxos_impl.library.tcp.client_network import DEFAULT_CLUSTER, TcpClientNetwork
+from paxos_impl.library.tcp.credentials import credentials_of
 from paxos_impl.state_machine import StateMachine
-lazy from paxos_impl.process.clients.asynchronous import AsyncClient
+lazy from paxos_impl.library.clients.asynchronous import AsyncClient
 
 
 def connect(

@@ -8,7 +8,7 @@ from pathlib import Path
 from ssl import SSLContext
 
 from paxos_impl.errors import SetupError
-from paxos_impl.process.home import HOME_VARIABLE, draft_of, library_home
+from paxos_impl.library.home import HOME_VARIABLE, draft_of, library_home
 
 SECRET_VARIABLE = "PAXOS_SECRET"
 SECRET_BYTES_MIN = 16

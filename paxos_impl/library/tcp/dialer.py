@@ -1,7 +1,7 @@
 """Dialer: decides when and where a node tries to connect to one peer."""
 
-from paxos_impl.process.tcp.addresses import Address, Resolved
-from paxos_impl.process.tcp.lookup import Lookup
+from paxos_impl.library.tcp.addresses import Address, Resolved
+from paxos_impl.library.tcp.lookup import Lookup
 
 _LOOKUPS_BEFORE_WARNING = 20
 

@@ -3,7 +3,7 @@
 import threading
 from contextlib import suppress
 
-from paxos_impl.process.tcp.addresses import Address, Resolved
+from paxos_impl.library.tcp.addresses import Address, Resolved
 
 
 class Lookup:

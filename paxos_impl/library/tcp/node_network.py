@@ -18,16 +18,16 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
+from paxos_impl.library.tcp import wire
+from paxos_impl.library.tcp.addresses import Address
+from paxos_impl.library.tcp.admission import Admission
+from paxos_impl.library.tcp.credentials import Credentials
+from paxos_impl.library.tcp.dialer import Dialer
+from paxos_impl.library.tcp.stream import Stream
+from paxos_impl.library.tcp.wire import BadInput
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_NODE, AnyMessage
 from paxos_impl.process.mailbox import UNREADABLE
 from paxos_impl.process.network import Delivery
-from paxos_impl.process.tcp import wire
-from paxos_impl.process.tcp.addresses import Address
-from paxos_impl.process.tcp.admission import Admission
-from paxos_impl.process.tcp.credentials import Credentials
-from paxos_impl.process.tcp.dialer import Dialer
-from paxos_impl.process.tcp.stream import Stream
-from paxos_impl.process.tcp.wire import BadInput
 
 CONNECTIONS_MAX = 512
 TICK_S = 0.1

@@ -5,7 +5,7 @@ import ssl
 from pathlib import Path
 
 from paxos_impl.errors import SetupError
-from paxos_impl.process.tcp.client_network import DEFAULT_CLUSTER
+from paxos_impl.library.tcp.client_network import DEFAULT_CLUSTER
 
 PROGRAM = "python -m paxos_impl"
 EXIT_FAILED = 1

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 import msgspec
 
 from paxos_impl.errors import SetupError
-from paxos_impl.process.identity import Identity
+from paxos_impl.library.identity import Identity
 
 ROSTER_BYTES_MAX = 2500
 """A longer roster does not fit into a greeting."""

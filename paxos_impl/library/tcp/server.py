@@ -14,11 +14,10 @@ from typing import NoReturn, cast
 from msgspec.structs import replace
 
 from paxos_impl.errors import NodeFailed, SetupError
-from paxos_impl.process.admin.desk import operated
-from paxos_impl.process.agent_process import run_node
-from paxos_impl.process.descriptors import once_released
-from paxos_impl.process.founding import NodeRecord, check_parent
-from paxos_impl.process.identity import (
+from paxos_impl.library.admin.desk import operated
+from paxos_impl.library.descriptors import once_released
+from paxos_impl.library.founding import NodeRecord, check_parent
+from paxos_impl.library.identity import (
     DirectoryLock,
     begin_incarnation,
     make_directory,
@@ -26,19 +25,20 @@ from paxos_impl.process.identity import (
     read_identity,
     skip_incarnations,
 )
+from paxos_impl.library.safety.code import Program
+from paxos_impl.library.safety.parts import make_parts
+from paxos_impl.library.safety.replay import check_directory
+from paxos_impl.library.safety.signals import DeferredSignals
+from paxos_impl.library.tcp.addresses import Address, parse_address, parse_addresses
+from paxos_impl.library.tcp.admin import Newcomer
+from paxos_impl.library.tcp.admission import Admission, ClockBehind
+from paxos_impl.library.tcp.client_network import DEFAULT_CLUSTER
+from paxos_impl.library.tcp.credentials import Secret, credentials_of
+from paxos_impl.library.tcp.node_network import CONNECTIONS_MAX, NodeNetwork
+from paxos_impl.library.tcp.roster import Roster, position_of, roster_at_restart, roster_of_joined
+from paxos_impl.library.tcp.wiring import Wiring, extend_config
+from paxos_impl.process.agent_process import run_node
 from paxos_impl.process.monitor import LOG_LINES, Monitor
-from paxos_impl.process.safety.code import Program
-from paxos_impl.process.safety.parts import make_parts
-from paxos_impl.process.safety.replay import check_directory
-from paxos_impl.process.safety.signals import DeferredSignals
-from paxos_impl.process.tcp.addresses import Address, parse_address, parse_addresses
-from paxos_impl.process.tcp.admin import Newcomer
-from paxos_impl.process.tcp.admission import Admission, ClockBehind
-from paxos_impl.process.tcp.client_network import DEFAULT_CLUSTER
-from paxos_impl.process.tcp.credentials import Secret, credentials_of
-from paxos_impl.process.tcp.node_network import CONNECTIONS_MAX, NodeNetwork
-from paxos_impl.process.tcp.roster import Roster, position_of, roster_at_restart, roster_of_joined
-from paxos_impl.process.tcp.wiring import Wiring, extend_config
 from paxos_impl.settings import Settings, make_configs
 from paxos_impl.state_machine import StateMachine
 

@@ -10,10 +10,10 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import Self
 
-from paxos_impl.process.tcp.addresses import Resolved
-from paxos_impl.process.tcp.credentials import Credentials
-from paxos_impl.process.tcp.tls import OLD_RELEASE, Tls
-from paxos_impl.process.tcp.wire import HELLO_BYTES_MAX, LENGTH, BadInput
+from paxos_impl.library.tcp.addresses import Resolved
+from paxos_impl.library.tcp.credentials import Credentials
+from paxos_impl.library.tcp.tls import OLD_RELEASE, Tls
+from paxos_impl.library.tcp.wire import HELLO_BYTES_MAX, LENGTH, BadInput
 
 READ_BYTES = 1 << 16
 _CLOSED = "the other side closed the connection"

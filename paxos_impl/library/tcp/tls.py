@@ -13,8 +13,8 @@ from contextlib import suppress
 from functools import lru_cache, partial
 
 from paxos_impl.errors import SetupError
-from paxos_impl.process.tcp.credentials import Credentials, Secret
-from paxos_impl.process.tcp.wire import BadInput
+from paxos_impl.library.tcp.credentials import Credentials, Secret
+from paxos_impl.library.tcp.wire import BadInput
 
 OLD_RELEASE = "if it runs release 0.12 or earlier without certificates, upgrade and restart all nodes and clients"
 _IDENTITY = "paxos_impl secret 2"

@@ -5,12 +5,12 @@ from typing import Any
 from msgspec.structs import force_setattr
 
 from paxos_impl.errors import SetupError
+from paxos_impl.library.admin.desk import ENROL, Desk
+from paxos_impl.library.tcp.admission import Admission
+from paxos_impl.library.tcp.node_network import NodeNetwork
+from paxos_impl.library.tcp.roster import Roster
+from paxos_impl.library.tcp.wire import LogPosition
 from paxos_impl.messages import MALFORMED, NOT_LEADER, OK, Command
-from paxos_impl.process.admin.desk import ENROL, Desk
-from paxos_impl.process.tcp.admission import Admission
-from paxos_impl.process.tcp.node_network import NodeNetwork
-from paxos_impl.process.tcp.roster import Roster
-from paxos_impl.process.tcp.wire import LogPosition
 from paxos_impl.runtime.config import Config
 
 

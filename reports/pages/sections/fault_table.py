@@ -1,4 +1,4 @@
-"""The table of steps, contexts and faults (``nemesis/strategies/storm/table``), for a campaign's summary and page."""
+"""The table of steps, contexts and faults (``harness/programs/servers/storm/table``), for a campaign's summary and page."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -6,10 +6,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from harness.record.search_files import read_sites
-from nemesis.strategies.storm.table.cells import State
-from nemesis.strategies.storm.table.counts import MAX_ROWS, MAX_SITUATIONS
-from nemesis.strategies.storm.table.situations import all_cells
-from nemesis.strategies.storm.table.summary import NamedCell, TableSummary, summarize
+from nemesis.search_memory.table.cells import State
+from nemesis.search_memory.table.counts import MAX_ROWS, MAX_SITUATIONS
+from nemesis.search_memory.table.situations import all_cells
+from nemesis.search_memory.table.summary import NamedCell, TableSummary, summarize
 from nemesis.triggers.single_call import REQUEST_WAYS, WAYS
 from reports.wording import count
 

@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from pathlib import Path
 
-from harness.backends.lines.coverage import Coverage, from_bits, read_coverage
-from harness.backends.lines.table import Outline
-from harness.files import write_atomically
+from harness.host.files import write_atomically
+from harness.programs.lines.coverage import Coverage, from_bits, read_coverage
+from harness.programs.lines.table import Outline
 
 LCOV = "coverage.lcov"
 _DEPENDENCY = re.compile(r"^.*/(pkg/mod|vendor|registry/src/[^/]+)/|@v[^/]+")

@@ -1,7 +1,7 @@
 """The report's section on the search: the faults injected at each site (*strikes*), risky disk states, and progress.
 
 A *site* is a point in the tested program at which a fault can be aimed, such as a file operation or a source line.
-An *episode* is one fault scenario within a run, and is composed of *parts*. ``nemesis.strategies.storm`` has the details.
+An *episode* is one fault scenario within a run, and is composed of *parts*. ``harness.programs.servers.storm`` has the details.
 """
 
 from collections import Counter
@@ -9,12 +9,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from harness.record.search_files import Step, read_search, read_sites
-from nemesis.strategies.storm.memory import FRESH, STEADY, Memory
-from nemesis.strategies.storm.table.cells import REQUESTS, entries
+from nemesis.search_memory.memory import FRESH, STEADY, Memory
+from nemesis.search_memory.table.cells import REQUESTS, entries
 from nemesis.triggers.disk_risks import RISKS, risk_of
 from nemesis.triggers.sites import CODE, FILE
 from reports.wording import count
-lazy from nemesis.strategies.storm.effects import never_seen, settings_found
+lazy from harness.programs.servers.storm.effects import never_seen, settings_found
 
 MAX_COLUMNS = 9
 """Less frequent fault kinds share one column."""

@@ -16,14 +16,14 @@ from harness.backends.contract import Backend, BlackBoxBackend
 from harness.backends.probe.abilities import why_no_boxes, why_no_virtual_time
 from harness.backends.real_time import STOPPED_NS
 from harness.backends.registry import BACKENDS, BackendEntry
-from harness.backends.virtual.tracer_handle import stop_launchers
-from harness.maelstrom.setting import Setting
+from harness.foreign.maelstrom.setting import Setting
+from harness.host.temporary import TemporaryDirectory
+from harness.programs.virtual.tracer_handle import stop_launchers
 from harness.record.rows import RecordedRun
 from harness.runs import watchdog
 from harness.runs.execute import execute
 from harness.runs.progress import Status
 from harness.systems.loading.find import named
-from harness.temporary import TemporaryDirectory
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Disk, Plan, SystemUsed, Timing, Workload
 from tests.processes import descendants
@@ -53,7 +53,7 @@ def plan_for(entry: BackendEntry, *faults: Fault, duration_ns: int = SECOND) -> 
             pytest.skip(why)
         system = named(str(ROOT / "harness/examples/my_store.py"))
     elif deployment == "maelstrom":
-        node = (sys.executable, str(ROOT / "tests/harness/maelstrom/nodes/node.py"))
+        node = (sys.executable, str(ROOT / "tests/harness/foreign/maelstrom/nodes/node.py"))
         system = SystemUsed("maelstrom", Setting("echo", node).words(), workload="echo")
     return Plan(
         cluster=msgspec.convert({"deployment": deployment, "nodes": 3}, Cluster),

@@ -12,7 +12,7 @@ from harness.runs.execute import execute
 from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.plan import SECOND
 from reports.loading import load
-from reports.paxos.agreement import slots
+from reports.paxos.slot_grid import slots
 from tests.harness.runs.habits import BACKENDS
 
 SYSTEM = """

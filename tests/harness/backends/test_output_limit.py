@@ -3,7 +3,7 @@
 import pytest
 
 from nemesis.plan import SECOND
-from tests.harness.maelstrom.test_legal_nodes import run as run_maelstrom
+from tests.harness.foreign.maelstrom.test_legal_nodes import run as run_maelstrom
 from tests.harness.runs.habits import results_of, violations
 from tests.harness.runs.small_project import needs_boxes
 

@@ -6,10 +6,10 @@ from msgspec.structs import replace
 
 from harness.campaigns.advice import Gaps, advice, gaps_of
 from harness.examples.own_paxos import my_paxos
+from harness.programs.servers.storm.knowledge import Knowledge
+from harness.programs.servers.storm.ladders import PERIODIC_WORK
 from harness.runs.system_plan import PlanOptions, plan_for
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.ladders import PERIODIC_WORK
-from nemesis.strategies.storm.memory import Memory
+from nemesis.search_memory.memory import Memory
 
 STRUCK = Memory(episodes=40, strikes={"file:sync log": {"power": 7}, "log:started": {"kill": 3}})
 SYSTEM = """

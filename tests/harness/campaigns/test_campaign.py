@@ -23,8 +23,8 @@ from harness.paxos.oracles.situations import SITUATIONS
 from harness.paxos.runners import first_difference
 from harness.record.results import Verdict, read_results
 from harness.record.store import read_environment
+from harness.runs.workers.transfer import code_hash
 from harness.stored.plans import load_plan
-from harness.workers.transfer import code_hash
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Plan, Plant, Workload
 from nemesis.strategies.frame import Frame

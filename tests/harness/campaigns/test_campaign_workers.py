@@ -18,7 +18,7 @@ NO_PRCTL = "import ctypes; ctypes.CDLL = lambda *_, **__: object()\n"
 def test_killing_the_campaign_kills_its_workers(how: signal.Signals, system: str) -> None:
     program = (
         f"{system}import os, psutil, time\n"
-        "from harness.workers.pool import local_executor\n"
+        "from harness.runs.workers.pool import local_executor\n"
         "executor = local_executor(2)\n"
         "executor.submit(os.getpid).result()\n"
         "print(*(child.pid for child in psutil.Process().children()), flush=True)\n"

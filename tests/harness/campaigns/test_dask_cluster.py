@@ -15,11 +15,11 @@ import pytest
 import harness
 from harness.campaigns.campaign import run_campaign
 from harness.campaigns.tasks import RunRow, Task
-from harness.cli import main
+from harness.commands.cli import main
 from harness.errors import HarnessFault, UserError
-from harness.workers import dask_cluster
-from harness.workers.dask_cluster import DaskExecutor, cluster_threads
-from harness.workers.pool import WorkerDied
+from harness.runs.workers import dask_cluster
+from harness.runs.workers.dask_cluster import DaskExecutor, cluster_threads
+from harness.runs.workers.pool import WorkerDied
 from nemesis.plan import MILLISECOND, Plan, Plant, Workload
 from paxos_impl.mutants.registry import files_of, find, hash_of
 

@@ -11,8 +11,8 @@ from harness.campaigns import clock
 from harness.campaigns.explain_job import run_explain_job
 from harness.campaigns.explainer import Explainer
 from harness.commands.campaign_output import campaign_summary, print_campaign
+from harness.failures.findings.finding import NEW, Finding
 from harness.failures.reproducing.runner import runner_for
-from harness.findings.finding import NEW, Finding
 from nemesis.plan.reproducer import Symptom
 from tests.harness.failures.explaining.test_explain import KILL, SLOW_DISK, run
 

@@ -14,17 +14,17 @@ from harness.campaigns.shrink_job import ShrinkJob, run_shrink_job
 from harness.campaigns.tasks import Task
 from harness.campaigns.triage import Triage
 from harness.commands.campaign_output import campaign_summary
+from harness.failures.findings.grouping import Grouping, Member
+from harness.failures.findings.known import Known, read_known
+from harness.failures.findings.signature import Signature, Step
+from harness.failures.findings.symptoms import Failure
 from harness.failures.reproducing.retest import Retest, chance_of_passing
 from harness.failures.reproducing.shrinking.goal import Goal
 from harness.failures.reproducing.shrinking.runs import ShrinkRuns
 from harness.failures.reproducing.shrinking.shrinker import Shrinker
 from harness.failures.reproducing.trials import Trials
-from harness.findings.grouping import Grouping, Member
-from harness.findings.known import Known, read_known
-from harness.findings.signature import Signature, Step
-from harness.findings.symptoms import Failure
+from harness.runs.workers.pool import local_executor
 from harness.stored.plans import load_plan
-from harness.workers.pool import local_executor
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan, Workload
 from nemesis.plan.reproducer import Reproducer

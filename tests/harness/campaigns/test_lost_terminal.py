@@ -20,7 +20,9 @@ pytestmark = pytest.mark.usefixtures("unwatched_source")
 
 SHORT = {"duration": "350ms", "settle": "1300ms", "clients": 3, "rate": 60, "keys": 2}
 CALM = SHORT | {"strategy": "no-faults", "nodes": 3}
-PROMPT_TORTURE = "from harness.commands import display; display.PLAIN_EVERY_S = 0; from harness.cli import main; main()"
+PROMPT_TORTURE = (
+    "from harness.commands import display; display.PLAIN_EVERY_S = 0; from harness.commands.cli import main; main()"
+)
 """It prints its progress, and so notices a closed pipe, without first waiting for some seconds."""
 SIMULATE = [sys.executable, "-c", PROMPT_TORTURE, "simulate", "--for", "1h", "--jobs", "1"]
 SIMULATE += [f"--{name}={value}" for name, value in CALM.items()]

@@ -5,14 +5,14 @@ import json
 import msgspec
 import pytest
 
-from harness.backends.lines.coverage import Coverage, ProgramCoverage, pack_outline
-from harness.backends.lines.table import Function, Line, Outline
 from harness.campaigns.memory import LIMIT_EVERY_RUNS, CampaignMemory
+from harness.programs.lines.coverage import Coverage, ProgramCoverage, pack_outline
+from harness.programs.lines.table import Function, Line, Outline
+from harness.programs.servers.storm.features import avoided_features
+from harness.programs.servers.storm.knowledge import Knowledge
 from harness.record.search_files import MAX_STEPS, read_search
-from nemesis.strategies.storm import forgetting
-from nemesis.strategies.storm.features import avoided_features
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.memory import OTHER, STEADY, Hits, Memory
+from nemesis.search_memory import forgetting
+from nemesis.search_memory.memory import OTHER, STEADY, Hits, Memory
 from reports.pages.sections.sites import reached
 
 SYNC = "file:sync wal"

@@ -15,7 +15,6 @@ import pytest
 from msgspec.structs import replace
 
 import harness
-from harness.backends.virtual.fingerprint import file_hashes
 from harness.campaigns import setbacks
 from harness.campaigns.campaign import run_campaign
 from harness.campaigns.earlier import load_earlier
@@ -23,6 +22,7 @@ from harness.campaigns.store import CampaignStore
 from harness.campaigns.tasks import Task
 from harness.campaigns.views import write_all_reports
 from harness.errors import Disturbed, UserError
+from harness.programs.virtual.fingerprint import file_hashes
 from harness.record.campaign_database import CampaignDatabase, is_campaign, is_running
 from harness.record.results import Verdict
 from harness.stored.plans import load_plan

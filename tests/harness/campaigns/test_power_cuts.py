@@ -12,7 +12,7 @@ import pytest
 
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.campaigns.earlier import load_earlier
-from harness.files import is_on_network
+from harness.host.files import is_on_network
 from harness.record.campaign_database import DATABASE, CampaignDatabase, read_document
 from harness.record.results import Verdict
 from harness.runs.execute import execute

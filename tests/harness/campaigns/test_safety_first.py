@@ -13,18 +13,18 @@ from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from harness import pytest_fixture
+from harness.api import pytest_fixture
 from harness.campaigns.campaign import run_campaign
 from harness.campaigns.earlier import load_earlier
 from harness.campaigns.tasks import Task
 from harness.commands.campaign_output import campaign_summary
+from harness.commands.make_torture.outcome import leading_outcome, outcome_of_campaign, outcome_of_run
 from harness.commands.run_output import summary
+from harness.failures.findings.known import Known
+from harness.failures.findings.signature import Step
+from harness.failures.findings.symptoms import failures_in
 from harness.failures.reproducing.retest import Retest
 from harness.failures.reproducing.trials import Trials
-from harness.findings.known import Known
-from harness.findings.signature import Step
-from harness.findings.symptoms import failures_in
-from harness.make_torture.outcome import leading_outcome, outcome_of_campaign, outcome_of_run
 from harness.record.results import write_results
 from harness.stored.plans import load_plan
 from nemesis.plan.reproducer import Reproducer

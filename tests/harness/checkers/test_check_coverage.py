@@ -2,11 +2,11 @@ import json
 
 import pytest
 
-from harness.checkers.histories.files import check_file
 from harness.checkers.recording import Recording
+from harness.foreign.histories.files import check_file
 from harness.record.rows import FaultEvent
 from reports.loading import load
-from tests.harness.checkers.blackbox.recordings import NODES, Run, ns
+from tests.harness.programs.checks.recordings import NODES, Run, ns
 
 
 @pytest.mark.sampled

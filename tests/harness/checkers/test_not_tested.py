@@ -9,7 +9,7 @@ from harness.record.excuses import DATA_ELSEWHERE, RULES, Excuse
 from harness.record.results import Verdict
 from harness.record.rows import CHANGED_FILES, NOT_TESTED
 from harness.systems.loading.declared import TRUSTED_NOTE
-from tests.harness.checkers.blackbox.recordings import NODES, Run
+from tests.harness.programs.checks.recordings import NODES, Run
 
 
 @pytest.mark.parametrize(

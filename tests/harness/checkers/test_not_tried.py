@@ -12,7 +12,7 @@ from nemesis.plan import Plan
 from nemesis.triggers.single_call import aimed
 from reports.render import render_run
 from reports.text.caveats import caveats_of
-from tests.harness.checkers.blackbox.recordings import Run
+from tests.harness.programs.checks.recordings import Run
 
 
 def run_with_torn_writes(directory):

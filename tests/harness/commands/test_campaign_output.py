@@ -5,18 +5,18 @@ import pytest
 from msgspec.structs import replace
 
 from harness.campaigns.tally import CampaignResult
-from harness.checkers.blackbox.eventually import backlog_advice
 from harness.commands.campaign_output import print_campaign
-from harness.findings.finding import NEW, NOT_CONFIRMED, STEP_IS_GONE, Finding
+from harness.failures.findings.finding import NEW, NOT_CONFIRMED, STEP_IS_GONE, Finding
+from harness.programs.checks.eventually import backlog_advice
 from harness.record.scope import Scope
 from harness.record.search_files import SITES
 from nemesis.faults import Fault
 from nemesis.plan.reproducer import Symptom
-from nemesis.strategies.storm.memory import Memory
-from nemesis.strategies.storm.table.summary import summarize
+from nemesis.search_memory.memory import Memory
+from nemesis.search_memory.table.summary import summarize
 from reports.pages.sections.fault_table import table_lines
 from reports.pages.sections.sites import Curve, reached
-from tests.nemesis.strategies.storm.test_storm import plan_of
+from tests.harness.programs.servers.storm.test_storm import plan_of
 
 ROWS = {"request:add: * -> SET a": {"ways": {"lost-reply": {"seen": 1, "calls": 1, "passed": 26}}}}
 SECTION = {"context": ["requests", "web", "", [], ""], "rows": ROWS}

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from harness.cli import torture
+from harness.commands.cli import torture
 from harness.errors import UserError
 
 HISTORY = '{"client": 0, "op": "deposit", "value": 5, "start": 1, "end": 2}\n'

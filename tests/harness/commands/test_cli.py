@@ -18,7 +18,7 @@ import click
 import psutil
 import pytest
 
-from harness.cli import COMMANDS, LazyGroup, main, torture
+from harness.commands.cli import COMMANDS, LazyGroup, main, torture
 from harness.errors import HarnessFault
 from harness.paxos.mutation.summary import summarise
 from harness.paxos.simulated_run import write_simulated_run
@@ -32,7 +32,7 @@ from tests.processes import wait_for_end, wait_until
 from tests.screen import without_progress
 
 MS = MILLISECOND
-TORTURE = [sys.executable, "-c", "from harness.cli import main; main()"]
+TORTURE = [sys.executable, "-c", "from harness.commands.cli import main; main()"]
 SHORT = ["--duration", "300ms", "--clients", "2", "--rate", "50"]
 BUGS = """
 from paxos_impl.mutants.registry import mutant
@@ -396,7 +396,7 @@ def test_planted_bug_from_a_users_file_works_in_every_command(
     (notice,) = moved.err.splitlines()
     assert moved.code == 1 and "runs code" in notice
     command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", str(tmp_path / shrunk.json["test"])]
-    environment = os.environ | {"PYTHONPATH": str(Path(__file__).parents[2])}
+    environment = os.environ | {"PYTHONPATH": str(Path(__file__).parents[3])}
     broken = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     assert broken.returncode == 1 and shrunk.json["sentence"][:40] in broken.stdout
 
@@ -867,7 +867,7 @@ def _end_of(process: subprocess.Popen[str], seconds: int = 60) -> int:
 
 def _started(command: list[str], directory: Path) -> subprocess.Popen[str]:
     """The command in a process of its own, with its workers at work."""
-    environment = os.environ | {"PYTHONPATH": str(Path(__file__).parents[2])}
+    environment = os.environ | {"PYTHONPATH": str(Path(__file__).parents[3])}
     started = subprocess.Popen(command, cwd=directory, env=environment, stdout=subprocess.PIPE, text=True)
     wait_until(lambda: _has_busy_worker(psutil.Process(started.pid)), "a worker was busy")
     return started
@@ -885,7 +885,7 @@ def _has_busy_worker(parent: psutil.Process) -> bool:
 def test_help_imports_nothing_heavy(command: list[str]) -> None:
     script = (
         "import sys\n"
-        "from harness.cli import main\n"
+        "from harness.commands.cli import main\n"
         f"try:\n    main({[*command, '--help']})\nexcept SystemExit:\n    pass\n"
         "heavy = {'numpy', 'pandas', 'matplotlib', 'hypothesis', 'rich', 'distributed', 'psutil'} & set(sys.modules)\n"
         "sys.exit(', '.join(sorted(heavy)) or None)\n"
@@ -910,7 +910,7 @@ def test_output_of_tested_code_does_not_mix_with_json(tmp_path: Path) -> None:
     talks = "print('talk'); __import__('os').system('echo shell'); return True"
     (tmp_path / "bugs.py").write_text("print('loaded')\n" + BUGS.replace("return True", talks))
     (tmp_path / "plan.json").write_bytes(encode_plan(small()))
-    environment = os.environ | {"PYTHONPATH": str(Path(__file__).parents[2])}
+    environment = os.environ | {"PYTHONPATH": str(Path(__file__).parents[3])}
     simulate = [
         "simulate",
         *SHORT,
@@ -956,7 +956,7 @@ def test_no_color_variable_disables_colours(value: str, coloured: bool, tmp_path
     ours, theirs = pty.openpty()
     (tmp_path / "history.log").write_text(write_then_read(3))
     words = [*TORTURE, "check", "history.log"]
-    environment = os.environ | {"NO_COLOR": value, "TERM": "xterm", "PYTHONPATH": str(Path(__file__).parents[2])}
+    environment = os.environ | {"NO_COLOR": value, "TERM": "xterm", "PYTHONPATH": str(Path(__file__).parents[3])}
     subprocess.run(words, cwd=tmp_path, env=environment, stdout=theirs, stderr=subprocess.DEVNULL, check=True)
     os.close(theirs)
     told = ""
@@ -1050,7 +1050,7 @@ def test_matrix_reports_a_nondeterministic_bug(call: Call, tmp_path: Path) -> No
 def test_users_file_that_hangs_on_import_is_a_user_error(
     call: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("harness.time_limit.LOAD_S", 0.2)
+    monkeypatch.setattr("harness.host.time_limit.LOAD_S", 0.2)
     (tmp_path / "bugs.py").write_text("while True: pass\n")
     ended = call("simulate", "--mutant", "bugs.py:MINE")
     assert ended.code == 2 and "could not be loaded within 0.2 s" in ended.err

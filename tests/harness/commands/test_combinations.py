@@ -5,7 +5,7 @@ import importlib
 import click
 import pytest
 
-from harness.cli import COMMANDS
+from harness.commands.cli import COMMANDS
 from harness.commands.combinations import ASSIGNMENT, spelling
 from harness.commands.help import Command
 

@@ -152,7 +152,9 @@ def test_campaign_shows_its_findings_as_they_arrive_and_shrink_its_progress(tmp_
 @pytest.mark.slow
 @pytest.mark.sampled
 def test_json_is_all_that_a_pipe_receives(tmp_path):
-    eager = "from harness.commands import display; display.PLAIN_EVERY_S = 0; from harness.cli import main; main()"
+    eager = (
+        "from harness.commands import display; display.PLAIN_EVERY_S = 0; from harness.commands.cli import main; main()"
+    )
     command = [sys.executable, "-c", eager, "simulate", "--runs", "2", "--jobs", "1", "--json"]
     command += ["--strategy", "no-faults", "--duration", "300ms"]
     done = subprocess.run(command, cwd=tmp_path, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=True)

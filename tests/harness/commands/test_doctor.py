@@ -19,7 +19,7 @@ from harness.commands import doctor, trial_runs
 TORTURE = [sys.executable, "-m", "harness"]
 ON_MACOS = """
 import os, select, socket, sys, sysconfig, urllib.request, psutil
-from harness.cli import main
+from harness.commands.cli import main
 sysconfig.get_config_vars()
 sys.platform = "darwin"
 del os.O_PATH, os.O_DIRECT, os.sched_getaffinity, select.epoll, socket.MSG_ERRQUEUE

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from harness.cli import torture
+from harness.commands.cli import torture
 from harness.errors import UserError
 from harness.paxos.simulated_run import write_simulated_run
 from harness.stored.plans import load_plan

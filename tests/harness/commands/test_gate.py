@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from harness.cli import main
+from harness.commands.cli import main
 from harness.regression.gate import hash_of_plans, read_baseline, write_plans
 from harness.regression.result import Broken
 from tests.harness.regression.test_gate import kills

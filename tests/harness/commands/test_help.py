@@ -6,7 +6,7 @@ import shlex
 import click
 import pytest
 
-from harness.cli import COMMANDS, torture
+from harness.commands.cli import COMMANDS, torture
 
 COLUMNS = 80
 MAX_OPTIONS_IN_A_SECTION = 12

@@ -4,7 +4,7 @@ from pathlib import Path
 
 from click.testing import CliRunner
 
-from harness.cli import torture
+from harness.commands.cli import torture
 from harness.errors import UserError
 from harness.systems.loading.find import load, named
 from harness.systems.system import System

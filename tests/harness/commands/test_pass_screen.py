@@ -14,14 +14,14 @@ from harness.campaigns.tally import CampaignResult
 from harness.commands.campaign_output import print_campaign
 from harness.commands.one_screen import ROWS
 from harness.commands.run_output import print_verdict
-from harness.findings.finding import KNOWN, Finding
+from harness.failures.findings.finding import KNOWN, Finding
 from harness.record.excuses import RULES, Excuse
 from harness.record.log_warnings import LogWarning, LogWarnings
 from harness.record.results import CheckResult, Verdict
 from harness.record.search_files import SITES
 from harness.record.situations import COMPETING, DURING_ABSENCE, MISTAKES, SECOND_BALLOT, situation_lines
 from nemesis.faults import KINDS
-from nemesis.strategies.storm.memory import Memory
+from nemesis.search_memory.memory import Memory
 from reports.loading import load
 from reports.text.caveats import NO_REQUESTS, caveats_of
 from tests.harness.checkers.test_not_tried import run_with_torn_writes

@@ -9,10 +9,10 @@ from typing import Any, NoReturn
 import pytest
 
 from harness.backends.registry import find_backend
-from harness.cli import main
+from harness.commands.cli import main
 from harness.errors import UserError
 from harness.examples import my_store
-from harness.maelstrom.setting import Setting
+from harness.foreign.maelstrom.setting import Setting
 from harness.record.store import write_environment, write_plan
 from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.plan import Cluster, Plan, SystemUsed

@@ -7,7 +7,7 @@ import pytest
 from click.testing import CliRunner
 
 from harness.api.options import normalized
-from harness.cli import torture
+from harness.commands.cli import torture
 from harness.paxos.planning import simulated_tasks
 
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from harness.cli import main
+from harness.commands.cli import main
 from harness.examples import my_store
 from harness.runs.system_plan import PlanOptions, plan_for
 

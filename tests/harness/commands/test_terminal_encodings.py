@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 import harness
-from harness.cli import main
+from harness.commands.cli import main
 
 ROOT = Path(harness.__file__).parents[1]
 

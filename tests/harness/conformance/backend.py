@@ -12,7 +12,8 @@ from msgspec.structs import replace
 from harness.backends.client_processes import ClientProcesses, Helper
 from harness.backends.entry import BackendEntry
 from harness.checkers.verdict import assemble
-from harness.clients import (
+from harness.programs.black_box import BlackBoxProcedure
+from harness.programs.clients import (
     arrivals,
     black_box,
     courier,
@@ -26,9 +27,8 @@ from harness.clients import (
     survey,
     verifier,
 )
-from harness.clients.external import NotConnected
+from harness.programs.clients.external import NotConnected
 from harness.record.rows import RowWriter
-from harness.runs.black_box import BlackBoxProcedure
 from harness.runs.run import Run
 from harness.runs.system_plan import PlanOptions, plan_for
 from harness.systems.system import Cluster, Node, Refused, System

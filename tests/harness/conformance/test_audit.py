@@ -3,10 +3,10 @@
 import pytest
 
 from harness import Specification, invariant, operation
-from harness.clients import rewrites
+from harness.programs.clients import rewrites
+from harness.programs.servers.specifications import read_plan, requests
+from harness.programs.servers.specifications.description import describe
 from harness.workloads.catalogue import find_workload
-from harness.workloads.specified import read_plan, requests
-from harness.workloads.specified.description import describe
 from nemesis.draws import stream
 from reports.text.caveats import caveats_of
 from tests.guilty_twins import guilty_twin

@@ -7,7 +7,7 @@ from collections import defaultdict
 
 import pytest
 
-from harness.consistency_levels import ISOLATION, MODELS, WEAK
+from harness.checkers.consistency_levels import ISOLATION, MODELS, WEAK
 from harness.workloads.catalogue import WORKLOADS, find_workload
 from tests.harness.conformance.backend import run
 from tests.harness.conformance.rows import ROWS

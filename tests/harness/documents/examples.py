@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.cli import main
+from harness.commands.cli import main
 from tools.documents.pages import DOCS
 
 BLOCK = re.compile(

@@ -13,7 +13,7 @@ import pytest
 import yaml
 
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.cli import COMMANDS, torture
+from harness.commands.cli import COMMANDS, torture
 
 ROOT = Path(__file__).parents[3]
 TEXT = (ROOT / "docs/guides/ci.md").read_text(encoding="utf-8")

@@ -4,7 +4,7 @@ import re
 
 import click
 
-from harness.cli import COMMANDS, torture
+from harness.commands.cli import COMMANDS, torture
 from tools.documents.commands import reference
 
 

@@ -70,7 +70,7 @@ def test_correct_system_passes_with_the_example_disk_fault(extended: Path) -> No
     plan = {"duration": "4s", "workload": {"rate": 40}, "faults": [fault]}
     (extended / "writes.json").write_text(json.dumps(plan))
     words = ["run", "--system", "raft_kv", "--plan", "writes.json", "--seed", "1"]
-    script = "import sys; from harness.cli import main\ntry: main(sys.argv[1:])\nexcept SystemExit: pass"
+    script = "import sys; from harness.commands.cli import main\ntry: main(sys.argv[1:])\nexcept SystemExit: pass"
     run_python(["-c", script, *words], extended, extended)
     results = json.loads((extended / "store/latest/results.json").read_text())
     assert results["verdict"] == "PASS", results["sentence"]

@@ -8,8 +8,8 @@ from pathlib import Path
 import click
 import pytest
 
-from harness.cli import COMMANDS, torture
 from harness.commands import matrix
+from harness.commands.cli import COMMANDS, torture
 from harness.devtools.markdown import markdown_table
 from tools import site
 from tools.documents.pages import DOCS, PAGES

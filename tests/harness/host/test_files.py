@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.files import write_atomically
+from harness.host.files import write_atomically
 
 
 def test_atomic_write_replaces_the_file(tmp_path: Path) -> None:

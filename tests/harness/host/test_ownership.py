@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 import harness
-from harness.checkers.histories.export import export_run
 from harness.errors import UserError
-from harness.ownership import LIST, claim_outputs, write_output
+from harness.foreign.histories.export import export_run
+from harness.host.ownership import LIST, claim_outputs, write_output
 from harness.record.campaign_database import STARTING, remove_false_starts
 from harness.record.replacing import RECORDED_FILES, RUN_ENTRIES, add_to_record, replacing_run
 from harness.runs.checking import index_store

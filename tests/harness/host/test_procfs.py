@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import psutil
 import pytest
 
-from harness.ipc import procfs
+from harness.host import procfs
 from nemesis.processes import ProcessFaults, Tree, Victim
 from tests.processes import wait_until
 

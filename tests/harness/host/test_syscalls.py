@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.ipc import syscalls
+from harness.host import syscalls
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="these are system calls of Linux")
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.time_limit import Hang, time_limit
+from harness.host.time_limit import Hang, time_limit
 
 
 def test_outer_limit_still_applies_after_an_inner_one():
@@ -56,7 +56,7 @@ def test_endless_loop_is_stopped_even_if_it_catches_exceptions() -> None:
 
 ON_A_BUSY_PROCESSOR = """
 import os, time
-from harness.time_limit import time_limit
+from harness.host.time_limit import time_limit
 
 def compute():
     until_s = time.process_time() + 0.08
@@ -82,7 +82,7 @@ def test_waiting_for_a_processor_does_not_count_toward_the_limit() -> None:
 
 STOPS_ITSELF = """
 import os, signal, threading, time
-from harness.time_limit import Hang, time_limit
+from harness.host.time_limit import Hang, time_limit
 
 def work():
     with time_limit(1.0):
@@ -111,7 +111,7 @@ def test_time_spent_suspended_does_not_count_toward_the_limit(in_a_thread: bool)
 
 TRACED_AFTER_A_LIMIT = """
 import sys, threading
-from harness.time_limit import time_limit
+from harness.host.time_limit import time_limit
 
 def work():
     with time_limit(60):

@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 
 import harness
-from harness import trust
-from harness.cli import main
+from harness.commands.cli import main
 from harness.errors import UserError
-from harness.own_files import named_class
+from harness.host import trust
 from harness.systems.loading.find import load, named
+from harness.systems.own_code.own_files import named_class
 from harness.workloads.specified.values import decode
 from nemesis.plan import SystemUsed
 from tests.harness.runs.small_project import SYSTEM, needs_boxes, torture, write_project

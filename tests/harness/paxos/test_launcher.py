@@ -10,11 +10,11 @@ import pytest
 
 from harness.backends.python_command import ROOT
 from harness.errors import Disturbed, UserError
-from harness.ipc.syscalls import memfd_create
+from harness.host.syscalls import memfd_create
 from harness.paxos.backends.lockstep.simulation import run_in_lockstep
-from harness.paxos.backends.processes.launcher import Launcher
 from harness.paxos.backends.processes.messages import Setup
 from harness.paxos.backends.processes.panel import PANEL_BYTES
+from harness.paxos.launcher import Launcher
 from harness.runs.run import record_run
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Plan, encode_plan

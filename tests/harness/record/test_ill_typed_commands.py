@@ -6,7 +6,7 @@ from contextlib import closing
 import msgspec
 import pytest
 
-from harness.cli import main
+from harness.commands.cli import main
 from harness.record.rows import AgentEvent, Command, Operation, RowWriter, read_rows
 
 SOUND = Command(1, 2, 3, "cas", "k", "new", "old")

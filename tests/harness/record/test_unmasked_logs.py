@@ -4,10 +4,10 @@ import pytest
 
 from harness.backends.output import OutputLog
 from harness.record.log_lines import Logs
+from harness.record.redaction.masking import Mask
 from harness.record.results import CheckResult, Verdict
 from harness.record.unmasked_checks import masked_result, note_unchecked, with_unmasked_checks
 from harness.record.unmasked_logs import LINK, keeping_unmasked_logs
-from harness.redaction.masking import Mask
 
 SECRET = "kettle-Zq81mPx"
 MASK = Mask({SECRET: "TOKEN", "73914682": "PIN"})

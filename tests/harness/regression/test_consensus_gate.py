@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.cli import main
+from harness.commands.cli import main
 from harness.regression.system.loaded_files import doubt_without_lines
 from tests.harness.regression import standby
 from tests.harness.regression.repositories import commit, git, new_repository

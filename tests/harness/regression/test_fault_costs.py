@@ -11,7 +11,7 @@ import pytest
 
 from harness.api.preparing import Preparation
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.consensus.fault_model import planned_fault_model
+from harness.programs.consensus.fault_model import planned_fault_model
 from harness.regression.system import costs, restart
 from harness.regression.system.bench import Bench, Fit
 from harness.regression.system.cost_names import AT_ENTRY, LAG, LOST, MEAN, SLOWEST

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from harness.backends.probe.abilities import why_no_virtual_time
+from harness.failures.findings.known import Known, add_known
+from harness.failures.findings.signature import Step
 from harness.failures.reproducing.runner import runner_for
-from harness.findings.known import Known, add_known
-from harness.findings.signature import Step
 from harness.regression import gate
 from harness.regression.builds import BuildWorkers, Place
 from harness.regression.known_failures import known_findings_of

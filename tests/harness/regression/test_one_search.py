@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.cli import main
+from harness.commands.cli import main
 from tests.harness.regression import standby
 from tests.harness.regression.repositories import commit, new_repository
 
@@ -56,7 +56,7 @@ def test_pattern_that_matches_nothing_stops_the_command_before_any_search(tortur
 
 @pytest.mark.sampled
 def test_pattern_that_matches_nothing_stops_the_fixture(tmp_path, request):
-    from harness.pytest_fixture import Torture
+    from harness.api.pytest_fixture import Torture
 
     with pytest.raises(pytest.fail.Exception, match=MISTAKE):
         Torture(request).simulate(standby.write(tmp_path, word="decided"), store=tmp_path / "store")

@@ -10,7 +10,7 @@ import pytest
 from benchmarks.bisection import tiny
 from benchmarks.bisection.project import BUILD, source, write_history
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.cli import main
+from harness.commands.cli import main
 from tests.harness.regression.repositories import commit, new_repository
 
 pytestmark = [

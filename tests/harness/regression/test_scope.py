@@ -9,9 +9,9 @@ import msgspec
 import pytest
 
 from harness import Consensus
-from harness.consensus import gate_scope
-from harness.consensus.system_mistakes import NEED_CLIENTS
-from harness.findings.known import HEADER
+from harness.failures.findings.known import HEADER
+from harness.programs.consensus import gate_scope
+from harness.programs.consensus.system_mistakes import NEED_CLIENTS
 from harness.record.own_commit import PACKAGE_ROOT
 from harness.regression import text
 from harness.regression.change import find_change

@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.cli import main
+from harness.commands.cli import main
 from harness.record import situations
 from harness.regression import text
 from harness.regression.result import GateResult, Reach

@@ -6,16 +6,16 @@ import shutil
 import pytest
 
 from benchmarks.bisection.project import BUILD, source, write_history
-from harness.backends.lines.coverage import Coverage, ProgramCoverage, from_bits, pack_outline, to_bits
-from harness.backends.lines.table import Function, Line, Outline
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.cli import main
+from harness.commands.cli import main
+from harness.programs.lines.coverage import Coverage, ProgramCoverage, from_bits, pack_outline, to_bits
+from harness.programs.lines.table import Function, Line, Outline
+from harness.programs.servers.storm.episode import Episode, Opening
+from harness.programs.servers.storm.selection import preference
 from harness.regression.change import find_change
 from harness.regression.repository import Repository
 from harness.regression.system.changed_functions import changed_numbers, executed_lines, lines_to_aim_at, without_aimed
-from nemesis.strategies.storm.episode import Episode, Opening
-from nemesis.strategies.storm.memory import BASELINE, Memory
-from nemesis.strategies.storm.selection import preference
+from nemesis.search_memory.memory import BASELINE, Memory
 from tests.harness.regression.repositories import commit, git, new_repository
 
 needs_programs = pytest.mark.skipif(

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.cli import main
+from harness.commands.cli import main
 from harness.examples import my_store
-from harness.ownership import LIST
+from harness.host.ownership import LIST
 from harness.record.figures import Figures
 from harness.regression.gate import load_options
 from harness.regression.measure import Measured

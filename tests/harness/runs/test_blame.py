@@ -8,7 +8,7 @@ import pytest
 from click.testing import CliRunner
 from msgspec.structs import replace
 
-from harness.cli import torture
+from harness.commands.cli import torture
 from harness.runs.execute import execute
 from nemesis.plan import MILLISECOND, SECOND, Fault
 from tests.guilty_twins import guilty_twin

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from harness.backends.boxes import backend as boxes_backend
 from harness.backends.probe.abilities import Abilities, why_no_boxes, why_no_virtual_time
 from harness.errors import UserError
+from harness.programs.boxes import backend as boxes_backend
 from harness.record.results import Verdict
 from harness.record.rows import RecordedRun
 from harness.runs.execute import execute

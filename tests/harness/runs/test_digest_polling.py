@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.clients import digests
+from harness.programs.clients import digests
 from harness.systems.system import Cluster, Node, System
 
 LIMIT_S = 40.0

@@ -7,9 +7,9 @@ import msgspec
 import psutil
 import pytest
 
-from harness.backends.virtual.tracer_handle import Tracer
 from harness.errors import Disturbed
 from harness.failures.reproducing.recorded_runner import RecordedRunner
+from harness.programs.virtual.tracer_handle import Tracer
 from harness.runs import watchdog
 from harness.runs.execute import execute
 from tests.harness.runs.habits import BACKENDS, plan_with, violations
@@ -164,7 +164,7 @@ serve()
 @pytest.mark.sampled
 @pytest.mark.parametrize("backend", [VIRTUAL])
 def test_attempt_on_a_full_disk_is_void_and_leaves_nothing(tmp_path, backend, monkeypatch):
-    monkeypatch.setattr("harness.files.LEAST_FREE_BYTES", 1 << 62)
+    monkeypatch.setattr("harness.host.files.LEAST_FREE_BYTES", 1 << 62)
     monkeypatch.setattr(watchdog, "TICK_S", 0.01)
     (scratch := tmp_path / "scratch").mkdir()
     with pytest.raises(Disturbed, match="disk"):

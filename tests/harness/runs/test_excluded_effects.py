@@ -3,16 +3,16 @@
 import pytest
 
 from harness.failures.reproducing.shrinking.rewrites import may_add
+from harness.programs.servers.storm.offer import Offer
+from harness.programs.servers.storm.scheduler import StormScheduler
 from harness.regression.system.recovery import numbered_plan
 from harness.runs.scheduling import excluded_kinds
 from harness.runs.system_plan import PlanOptions
 from harness.systems.loading.from_plan import system_of
 from nemesis.faults import KINDS, Fault, Trait, has_trait
 from nemesis.plan import SECOND, Storm, validate
-from nemesis.strategies.storm.offer import Offer
-from nemesis.strategies.storm.scheduler import StormScheduler
+from tests.harness.programs.servers.storm.test_storm import ACTIONS, OFFERED, Model, plan_of
 from tests.harness.runs.habits import plan_with
-from tests.nemesis.strategies.storm.test_storm import ACTIONS, OFFERED, Model, plan_of
 
 EFFECTS = {
     "kill": lambda fault: KINDS[fault.kind].leaves == "down" or has_trait(fault.kind, Trait.FAILS_DISK_CALLS),

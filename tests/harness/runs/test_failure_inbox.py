@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 import harness
+from harness.failures.findings.symptoms import Failure
 from harness.failures.reproducing.other_failures import keeping_other_failures
-from harness.findings.symptoms import Failure
 from harness.runs.failure_inbox import (
     collected_if_remote,
     deliver,
@@ -18,7 +18,7 @@ from harness.runs.failure_inbox import (
     reported_by_caller,
     reproducing,
 )
-from harness.workers.pool import WorkerDied, call_in_new_worker, local_executor
+from harness.runs.workers.pool import WorkerDied, call_in_new_worker, local_executor
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import Symptom
 from tests.harness.campaigns.provoked_bugs import ProvokedBugs
@@ -95,16 +95,16 @@ def test_runs_are_kept_if_the_command_ends_early(tmp_path, error):
 RECORDERS = {
     "runs/execute.py": "it delivers the run",
     "runs/run.py": "execute() calls it",
-    "runs/nested.py": "it is the inner half of a run of execute()",
-    "runs/crash_images/resumed.py": "the crash job keeps a failed image, and confirms it with a plan",
+    "foreign/maelstrom/nested.py": "it is the inner half of a run of execute()",
+    "programs/servers/crash_images/resumed.py": "the crash job keeps a failed image, and confirms it with a plan",
     "failures/bundles/trial_process.py": "it repeats the failure that is being bundled",
 }
 SELF_REPORTERS = {
     "api/running.py": "the run is the command's result",
     "campaigns/tasks.py": "the campaign gets its row",
-    "campaigns/crash_images/job.py": "likewise",
+    "programs/servers/crash_images/scheduling/job.py": "likewise",
     "consensus/trial/trial_runs.py": "it delivers the run once a mistake in the system file is ruled out",
-    "runs/preflight/check.py": "likewise",
+    "programs/servers/specifications/preflight/check.py": "likewise",
 }
 EXECUTORS = {
     "api/bundling.py": "the run is bundled",
@@ -112,7 +112,7 @@ EXECUTORS = {
     "api/running.py": "the run is the command's result",
     "commands/maelstrom_run.py": "likewise",
     "consensus/trial/trial_runs.py": "prepare() has an inbox",
-    "runs/preflight/check.py": "likewise",
+    "programs/servers/specifications/preflight/check.py": "likewise",
     "failures/explaining/replayer.py": "a campaign and rerunning() have an inbox",
     "failures/reproducing/recorded_runner.py": "a campaign, shrink, retest and bisect have one; a replay has its plan",
     "profiling/cell_run.py": "the profile keeps the run, and fails",

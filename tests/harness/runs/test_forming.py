@@ -8,14 +8,14 @@ from harness.api.running import _single
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.campaigns.tasks import Task
 from harness.commands.progress import Terminal
+from harness.programs.servers.storm.forming import forming_faults
+from harness.programs.servers.storm.offer import Offer
 from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions
 from nemesis.draws import stream
 from nemesis.plan import PlanError
-from nemesis.strategies.storm.dice import Dice
-from nemesis.strategies.storm.forming import forming_faults
-from nemesis.strategies.storm.offer import Offer
+from nemesis.search_memory.dice import Dice
 
 SERVER = """
 import os, socket, sys

@@ -6,9 +6,9 @@ import inspect
 import pytest
 
 from harness.checkers import registry
-from harness.consensus.checkers import registry as consensus_registry
-from harness.consensus.running import procedure as consensus_procedure
-from harness.runs import black_box
+from harness.programs import black_box
+from harness.programs.consensus.checkers import registry as consensus_registry
+from harness.programs.consensus.running import procedure as consensus_procedure
 
 BELONG_TO_LIFECYCLE = {"stop_agents", "sync_disks", "before_load", "disks", "unavailable_kinds", "check_targets"}
 NOTES_OF_SYSTEM_ONLY = {

@@ -9,11 +9,11 @@ from msgspec.structs import replace
 
 from harness.backends.contract import CannotRun
 from harness.backends.output_limit import IN_VIRTUAL_TIME, OutputLimit
-from harness.backends.virtual.tracer.processor_limit import BurstLimit
 from harness.campaigns.tasks import Task, run_task
 from harness.errors import UserError
+from harness.failures.findings.symptoms import CRASH, is_similar
 from harness.failures.reproducing.recorded_runner import RecordedRunner
-from harness.findings.symptoms import CRASH, is_similar
+from harness.programs.virtual.tracer.processor_limit import BurstLimit
 from harness.record.excuses import suspicion
 from harness.runs.checking import check_run
 from nemesis.plan import SECOND

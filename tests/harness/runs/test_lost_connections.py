@@ -4,7 +4,7 @@ import sys
 
 import pytest
 
-from harness.clients.lost_connections import is_lost_connection
+from harness.programs.clients.lost_connections import is_lost_connection
 from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
 from harness.runs.system_plan import PlanOptions, plan_for

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from harness.record.results import read_results, write_results
 from harness.record.store import write_environment, write_plan
 from harness.runs import checking
-from tests.harness.checkers.blackbox.recordings import Run
+from tests.harness.programs.checks.recordings import Run
 
 
 @pytest.fixture

@@ -9,8 +9,8 @@ import psutil
 import pytest
 
 import harness
-from harness import trust
 from harness.backends.custom_faults import CustomFaultError, CustomFaults
+from harness.host import trust
 from harness.systems.loading.user_code import stored_fault
 from nemesis.processes import Victim
 from reports.figures.lanes import timeline_lanes

@@ -7,10 +7,13 @@ import pytest
 from msgspec.structs import replace
 
 from harness import Specification, key, operation, unique
-from harness.backends.boxes.backend import unsupported
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.campaigns.advice import Gaps, advice
 from harness.examples import tickets
+from harness.programs.boxes.backend import unsupported
+from harness.programs.servers.specifications.description import describe
+from harness.programs.servers.specifications.keys import IN_FLIGHT_MAX, RACING_PAIR
+from harness.programs.servers.specifications.workload import SpecifiedWorkload, workload_of
 from harness.record.availability import reads_in
 from harness.record.results import CheckResult, Results
 from harness.record.rows import RecordedRun
@@ -18,13 +21,10 @@ from harness.record.search_files import SITES
 from harness.runs.execute import execute
 from harness.runs.system_plan import PlanOptions, plan_for
 from harness.stored.plans import load_plan
-from harness.workloads.specified.description import describe
-from harness.workloads.specified.keys import IN_FLIGHT_MAX, RACING_PAIR
-from harness.workloads.specified.workload import SpecifiedWorkload, workload_of
 from harness.workloads.workload import Request
 from nemesis.draws import stream
 from nemesis.plan import MILLISECOND, SECOND, Fault, Plan
-from nemesis.strategies.storm.memory import Memory
+from nemesis.search_memory.memory import Memory
 
 needs_virtual_time = pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")
 needs_links = pytest.mark.skipif("drop" in unsupported(), reason="needs boxes with a network")

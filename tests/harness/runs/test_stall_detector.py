@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from harness.ipc import procfs
+from harness.host import procfs
 from harness.runs.stall_detector import StallDetector
 from tests.processes import wait_until
 

@@ -177,7 +177,7 @@ def test_outage_may_not_outlast_the_attempts(run, monkeypatch, attempts, fails):
 @pytest.mark.sampled
 @pytest.mark.parametrize(("grace_s", "is_killed"), [(2, True), pytest.param(None, False, marks=pytest.mark.nightly)])
 def test_slow_shutdown_gets_the_grace_period_of_its_service(run, monkeypatch, grace_s, is_killed):
-    monkeypatch.setattr("harness.runs.black_box.service_of", lambda *_: Service("worker", stop_grace_s=grace_s))
+    monkeypatch.setattr("harness.programs.black_box.service_of", lambda *_: Service("worker", stop_grace_s=grace_s))
     saves = "import _signal; _signal.signal(15, lambda *_: (time.sleep(3), sys.exit(0)))"
     results = run(RESTART | {"target": "role:worker"}, at_start=saves)
     assert ("exit/on-request" in [excuse.rule for excuse in results.excused]) == is_killed

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from harness.backends.boxes import backend as served
 from harness.backends.probe.abilities import why_no_boxes, why_no_virtual_time
 from harness.backends.startup import SetUp
 from harness.errors import UserError
+from harness.programs.boxes import backend as served
 from harness.record.results import Results, Verdict
 from harness.runs.checking import check_run
 from harness.runs.run import record_run

@@ -3,9 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from harness.checkers.histories.export import export_run
-from harness.checkers.histories.files import check_file
 from harness.errors import UserError
+from harness.foreign.histories.export import export_run
+from harness.foreign.histories.files import check_file
 from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
 from harness.stored.plans import load_plan

@@ -2,11 +2,11 @@
 
 import pytest
 
-from harness.clients.caller import describe_exception
 from harness.failures.explaining.quoting import log_text
-from harness.findings.error_lines import error_at
+from harness.failures.findings.error_lines import error_at
+from harness.programs.clients.caller import describe_exception
 from reports.wording import printed
-from tests.harness.findings.test_real_crashes import checked
+from tests.harness.failures.findings.test_real_crashes import checked
 
 REASON = "no space left on device"
 ERROR = f"ERROR {'cannot restore the snapshot of the group: ' * 15}{REASON}"

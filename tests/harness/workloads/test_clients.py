@@ -14,9 +14,9 @@ from typing import Any
 
 import pytest
 
-from harness.clients.black_box import BlackBoxClients
-from harness.clients.final_reads import FinalReads
 from harness.errors import UserError
+from harness.programs.clients.black_box import BlackBoxClients
+from harness.programs.clients.final_reads import FinalReads
 from harness.record.rows import Operation
 from harness.systems.system import Cluster, Node, Refused, System
 from harness.workloads.catalogue import choose_workload, find_workload, with_options

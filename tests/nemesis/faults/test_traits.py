@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.checkers.blackbox.facts import IO_ERRORS, LOSES_DATA
+from harness.programs.checks.facts import IO_ERRORS, LOSES_DATA
 from nemesis.backend_interface import LinkRule
 from nemesis.faults import KINDS, Kind, Trait, fault_counts, has_trait, injected_errors, kinds_with
 from nemesis.faults.active_links import Links
@@ -19,35 +19,35 @@ CHOOSE_FAULTS = (
     "harness/commands/maelstrom_plan.py",
     "harness/paxos/hypothesis_machine.py",
     "harness/paxos/strategies/",
-    "harness/profiling/catalogue.py",
+    "harness/campaigns/profiling/catalogue.py",
     "harness/regression/system_plans.py",
-    "harness/consensus/gate.py",
-    "harness/consensus/planning.py",
+    "harness/programs/consensus/gate.py",
+    "harness/programs/consensus/planning.py",
     "harness/systems/",
     "nemesis/tolerance/excluded_faults.py",
     "nemesis/tolerance/fault_model.py",
     "nemesis/faults/",
-    "harness/consensus/trial/pace.py",
+    "harness/programs/consensus/trial/pace.py",
     "nemesis/wording/clockless_steps.py",
     "nemesis/plan/clockless_steps.py",
     "nemesis/strategies/",
 )
 """These define or choose faults. They name them, because a new kind must not change the plan of a seed."""
 OTHER_LISTS = {
-    "harness/backends/boxes/disk/server.py": "disk operations",
+    "harness/programs/boxes/disk/server.py": "disk operations",
     "harness/backends/observers/links.py": "its own expectation of these kinds, whatever they declare",
-    "harness/backends/virtual/device_faults.py": "disk operations",
-    "harness/checkers/histories/faults.py": "Jepsen's names",
+    "harness/programs/virtual/device_faults.py": "disk operations",
+    "harness/foreign/histories/faults.py": "Jepsen's names",
     "harness/commands/campaign_screen.py": "the faults whose absence matters most",
     "harness/failures/explaining/trail.py": "disk operations",
     "harness/failures/reproducing/shrinking/rewrites.py": "chooses replacements for a stall",
-    "harness/make_torture/leader_costs.py": "words for what one strategy chooses",
+    "harness/commands/make_torture/leader_costs.py": "words for what one strategy chooses",
     "harness/paxos/backends/processes/backend.py": "disk operations",
     "harness/paxos/backends/simulated/degradation.py": "the limits that one strategy chooses",
-    "harness/consensus/gate.py": "chooses the fault that takes an agent away",
+    "harness/programs/consensus/gate.py": "chooses the fault that takes an agent away",
     "harness/regression/system/service.py": "chooses the fault that takes a node away",
-    "harness/consensus/fault_model.py": "the kinds that a declaration rules out",
-    "harness/consensus/system.py": "the kinds that a Consensus does not claim to tolerate",
+    "harness/programs/consensus/fault_model.py": "the kinds that a declaration rules out",
+    "harness/programs/consensus/system.py": "the kinds that a Consensus does not claim to tolerate",
     "harness/runs/scheduling.py": "the kinds that `lossy_links` rules out",
     "reports/figures/palette.py": "devices",
     "nemesis/scheduling/retrying_scheduler.py": "chooses replacements",

@@ -7,7 +7,7 @@ from nemesis.faults import Fault
 from nemesis.plan import SECOND
 from nemesis.recovery.halted_nodes import EVENT
 from nemesis.scheduling.chained_scheduler import ChainedScheduler
-from tests.nemesis.strategies.storm.test_storm import Model, plan_of
+from tests.harness.programs.servers.storm.test_storm import Model, plan_of
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,12 @@ from nemesis.scheduling.episodes.ballots import Ballots, Declared
 from nemesis.tolerance.fault_model import USUAL_KINDS
 from nemesis.triggers import printed_steps
 from nemesis.triggers.printed_steps import STEP, Party, PrintedStep
-from tests.nemesis.strategies.consensus.test_search import THREE_REPLICAS, faults_of, generated_model, generated_scale
+from tests.harness.programs.consensus.strategy.test_search import (
+    THREE_REPLICAS,
+    faults_of,
+    generated_model,
+    generated_scale,
+)
 
 N1, N2, N3 = map(Party, range(3))
 

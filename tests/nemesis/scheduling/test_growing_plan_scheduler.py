@@ -6,7 +6,7 @@ from nemesis.faults import Fault
 from nemesis.plan import SECOND
 from nemesis.scheduling.chained_scheduler import ChainedScheduler
 from nemesis.scheduling.growing_plan_scheduler import SOON_NS, GrowingPlanScheduler
-from tests.nemesis.strategies.storm.test_storm import TICK_NS, Model, plan_of
+from tests.harness.programs.servers.storm.test_storm import TICK_NS, Model, plan_of
 
 
 def test_trigger_that_is_disarmed_twice_does_not_fire_in_a_replay():

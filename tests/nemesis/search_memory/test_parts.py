@@ -8,30 +8,30 @@ import msgspec
 import pytest
 
 from harness.campaigns.memory import CampaignMemory, learned_in
+from harness.programs.servers.storm.aiming import trigger_at, triggers
+from harness.programs.servers.storm.catalogue import STIMULI
+from harness.programs.servers.storm.episode import STIMULUS, STRIKE, Episode, Hit, Opening, site_of
+from harness.programs.servers.storm.features import features_of
+from harness.programs.servers.storm.knowledge import Knowledge
+from harness.programs.servers.storm.needed_disk import needed_disk_fails
+from harness.programs.servers.storm.offer import Offer
+from harness.programs.servers.storm.outcome import Outcome, learn, record_of
+from harness.programs.servers.storm.scene import Cluster, Scene
+from harness.programs.servers.storm.script import Script
+from harness.programs.servers.storm.selection import next_episode
+from harness.programs.servers.storm.stimuli import state_transfer
 from harness.record.search_files import SITES, write_json
 from nemesis.draws import stream
 from nemesis.faults import Fault
 from nemesis.plan import SECOND
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.aiming import trigger_at, triggers
-from nemesis.strategies.storm.catalogue import STIMULI
-from nemesis.strategies.storm.dice import Dice
-from nemesis.strategies.storm.episode import STIMULUS, STRIKE, Episode, Hit, Opening, site_of
-from nemesis.strategies.storm.features import features_of
-from nemesis.strategies.storm.kinds import CRASHES, ERRORS
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.memory import EFFECTIVE, LEADING, STEADY, SURGE, Discovery, Hits, Memory
-from nemesis.strategies.storm.needed_disk import needed_disk_fails
-from nemesis.strategies.storm.offer import Offer
-from nemesis.strategies.storm.outcome import Outcome, learn, record_of
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.scene import Cluster, Scene
-from nemesis.strategies.storm.script import Script
-from nemesis.strategies.storm.selection import next_episode
-from nemesis.strategies.storm.stimuli import state_transfer
+from nemesis.search_memory import tuning
+from nemesis.search_memory.dice import Dice
+from nemesis.search_memory.kinds import CRASHES, ERRORS
+from nemesis.search_memory.memory import EFFECTIVE, LEADING, STEADY, SURGE, Discovery, Hits, Memory
+from nemesis.search_memory.parts import Trait
 from nemesis.triggers import event_of
 from reports.pages.sections.sites import reached
-from tests.nemesis.strategies.storm.test_storm import favouring
+from tests.harness.programs.servers.storm.test_storm import favouring
 
 KINDS = ("kill", "power", "partition", "surge")
 WRITE, SYNC, RISK = "file:write log", "file:sync log", "file:sync-over-inherited log -> index"

@@ -7,10 +7,10 @@ from pathlib import Path
 import psutil
 import pytest
 
+from harness.programs.servers.storm.children import aim_at_child
+from harness.programs.servers.storm.knowledge import Knowledge
 from nemesis.draws import stream
 from nemesis.faults import Fault
-from nemesis.strategies.storm.children import aim_at_child
-from nemesis.strategies.storm.knowledge import Knowledge
 from nemesis.targets.child_processes import Child, matching, selector_problem
 
 CHILDREN = [

@@ -13,12 +13,12 @@ import pytest
 from paxos_impl import NotExecuted
 from paxos_impl.library.arguments import pack_arguments, pack_described, split_description
 from paxos_impl.library.calls import CALL, encode
+from paxos_impl.library.clients.session import CallSession
 from paxos_impl.messages import MALFORMED, Command, Reply
-from paxos_impl.process.clients.session import CallSession
 from paxos_impl.runtime.config import ClientConfig
 from tests.paxos_impl.library.one_store import OneStore
+from tests.paxos_impl.library.safety.nodes import CLIENT, Nodes, Till, edited
 from tests.paxos_impl.library.test_typed_machines import Colour, Point, Seat, holder_of
-from tests.paxos_impl.process.safety.nodes import CLIENT, Nodes, Till, edited
 
 SYDNEY = ZoneInfo("Australia/Sydney")
 MORNING = datetime(2026, 1, 1, 9, 30, tzinfo=SYDNEY)

@@ -7,9 +7,9 @@ from types import MappingProxyType
 import pytest
 
 from paxos_impl import SetupError, StateMachine
-from paxos_impl.process.safety.code import Program
-from paxos_impl.process.safety.faithful import Examiner
-from paxos_impl.process.safety.parts import make_parts
+from paxos_impl.library.safety.code import Program
+from paxos_impl.library.safety.faithful import Examiner
+from paxos_impl.library.safety.parts import make_parts
 from tests.paxos_impl.library.one_store import OneStore
 
 Point = make_dataclass("Point", [("x", int)], frozen=True)

@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 
 from paxos_impl import CallError, Cluster, KeyValueStore, SetupError, connect, init_directory, restore, serve
-from paxos_impl.process.tcp import server
-from paxos_impl.process.tcp.address_book import AddressBook
-from paxos_impl.process.tcp.addresses import Address, parse_address
-from paxos_impl.process.tcp.credentials import Secret
-from paxos_impl.process.tcp.wire import VERSION, BadInput, Hello
+from paxos_impl.library.tcp import server
+from paxos_impl.library.tcp.address_book import AddressBook
+from paxos_impl.library.tcp.addresses import Address, parse_address
+from paxos_impl.library.tcp.credentials import Secret
+from paxos_impl.library.tcp.wire import VERSION, BadInput, Hello
 from tests.paxos_impl.process.test_admin import PATIENCE_S, Servers
 
 LOCAL = ["127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"]

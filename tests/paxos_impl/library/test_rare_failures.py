@@ -8,18 +8,18 @@ from unittest.mock import Mock
 import pytest
 
 from paxos_impl import Cluster, KeyValueStore, OutcomeUnknown
+from paxos_impl.library.clients.channel import Channel
+from paxos_impl.library.tcp.dialer import Dialer
 from paxos_impl.messages import NO_OP, Accept
-from paxos_impl.process.clients.channel import Channel
-from paxos_impl.process.tcp.dialer import Dialer
 from paxos_impl.proposer import PATIENCE_TIMEOUTS
 from paxos_impl.storage.log import StorageFault
-from tests.paxos_impl.process.safety.nodes import Nodes, Till
+from tests.paxos_impl.library.safety.nodes import Nodes, Till
 from tests.processes import wait_until
 
 
 def test_node_that_cannot_fork_takes_no_unchecked_snapshot_and_keeps_serving(monkeypatch):
-    monkeypatch.setattr("paxos_impl.process.safety.snapshots.QUICK_NS", -(10**9))
-    monkeypatch.setattr("paxos_impl.process.safety.snapshots.Forked", Mock(side_effect=OSError("no memory")))
+    monkeypatch.setattr("paxos_impl.library.safety.snapshots.QUICK_NS", -(10**9))
+    monkeypatch.setattr("paxos_impl.library.safety.snapshots.Forked", Mock(side_effect=OSError("no memory")))
     nodes = Nodes(Till, snapshot_every=2)
     assert [nodes.call("add", 1) for _ in range(4)] == [1, 2, 3, 4]
     assert "no memory" in nodes.events("checkpoint_failed")[0]

@@ -9,10 +9,10 @@ from paxos_impl import CommandFailed, KeyValueStore, StateMachine, read_only
 from paxos_impl.library.call_codec import CallCodec
 from paxos_impl.library.calls import CALL
 from paxos_impl.library.comparing import ResultsDiffer
+from paxos_impl.library.safety.parts import make_parts
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, Command
-from paxos_impl.process.safety.parts import make_parts
 from tests.paxos_impl.conftest import ELECTION_NS, HandCluster
-from tests.paxos_impl.process.safety.nodes import SECOND_NS, Nodes, examine_in_a_millisecond
+from tests.paxos_impl.library.safety.nodes import SECOND_NS, Nodes, examine_in_a_millisecond
 
 CLIENT = FIRST_CLIENT_ADDRESS << 32 | 1
 

@@ -13,8 +13,8 @@ import pytest
 
 from benchmarks.peers import free_ports
 from paxos_impl import Admin, NotExecuted, SetupError, backup_directory, connect, init_directory, restore
-from paxos_impl.process.tcp.command_line import main
-from paxos_impl.process.tcp.machine_loader import load_machine
+from paxos_impl.library.tcp.command_line import main
+from paxos_impl.library.tcp.machine_loader import load_machine
 from tests.processes import wait_until
 
 PATIENCE_S = 60

@@ -6,11 +6,11 @@ import msgspec
 import pytest
 
 from paxos_impl import SetupError
-from paxos_impl.process.identity import begin_incarnation, open_identity
-from paxos_impl.process.local_directories import begin_incarnations
-from paxos_impl.process.tcp.addresses import Address
-from paxos_impl.process.tcp.admission import Admission, DirectoryRefused
-from paxos_impl.process.tcp.wire import LogPosition, Refusal
+from paxos_impl.library.identity import begin_incarnation, open_identity
+from paxos_impl.library.local_directories import begin_incarnations
+from paxos_impl.library.tcp.addresses import Address
+from paxos_impl.library.tcp.admission import Admission, DirectoryRefused
+from paxos_impl.library.tcp.wire import LogPosition, Refusal
 
 NAMES = ["r0", "r1", "r2"]
 

@@ -8,11 +8,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from paxos_impl import Cluster, NotExecuted, Settings, SetupError, StateMachine, backup_directory, restore
+from paxos_impl.library.admin.backup_file import read_backup, write_backup
+from paxos_impl.library.admin.contents import Contents
+from paxos_impl.library.identity import open_identity
 from paxos_impl.messages import Command
-from paxos_impl.process.admin.backup_file import read_backup, write_backup
-from paxos_impl.process.admin.contents import Contents
 from paxos_impl.process.files import DirectoryFiles
-from paxos_impl.process.identity import open_identity
 from paxos_impl.storage.log import Log, VoteRecord
 from tests.processes import wait_until
 

@@ -14,26 +14,26 @@ import pytest
 import paxos_impl
 from nemesis.plan import Cluster
 from paxos_impl import Settings
+from paxos_impl.library.admin.backup_file import read_backup, write_backup
+from paxos_impl.library.admin.contents import Contents
+from paxos_impl.library.admin.restoring import restore
+from paxos_impl.library.admin.salvage import backup_directory
+from paxos_impl.library.home import HOME_VARIABLE
+from paxos_impl.library.identity import FILE_NAME, begin_incarnation, open_identity, read_identity, skip_incarnations
+from paxos_impl.library.local_directories import begin_incarnations
+from paxos_impl.library.safety.history import FILE_NAME as HISTORY_NAME
+from paxos_impl.library.safety.history import History
+from paxos_impl.library.safety.parts import make_parts
+from paxos_impl.library.safety.replay import ReadOnlyFiles
+from paxos_impl.library.tcp.credentials import SECRET_VARIABLE, Secret
 from paxos_impl.messages import Command
-from paxos_impl.process.admin.backup_file import read_backup, write_backup
-from paxos_impl.process.admin.contents import Contents
-from paxos_impl.process.admin.restoring import restore
-from paxos_impl.process.admin.salvage import backup_directory
 from paxos_impl.process.files import PADDING_BYTES, DirectoryFiles
-from paxos_impl.process.home import HOME_VARIABLE
-from paxos_impl.process.identity import FILE_NAME, begin_incarnation, open_identity, read_identity, skip_incarnations
-from paxos_impl.process.local_directories import begin_incarnations
-from paxos_impl.process.safety.history import FILE_NAME as HISTORY_NAME
-from paxos_impl.process.safety.history import History
-from paxos_impl.process.safety.parts import make_parts
-from paxos_impl.process.safety.replay import ReadOnlyFiles
-from paxos_impl.process.tcp.credentials import SECRET_VARIABLE, Secret
 from paxos_impl.storage.log import LARGE_BYTES, Log, RoundRecord
 from paxos_impl.storage.marker import FIRST_MARKER
 from tests.paxos_impl.conftest import ELECTION_NS, HandCluster
+from tests.paxos_impl.library.safety.nodes import CLIENT, SECOND_NS, Nodes
 from tests.paxos_impl.process import test_admission as admission
 from tests.paxos_impl.process.machines import Journal
-from tests.paxos_impl.process.safety.nodes import CLIENT, SECOND_NS, Nodes
 from tests.paxos_impl.process.volatile_disk import tree_of, volatile_disk
 from tests.paxos_impl.test_member_changes import ask, members_of
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from paxos_impl.process.identity import Identity, write_identity
-from paxos_impl.process.tcp.server import _find_roster
+from paxos_impl.library.identity import Identity, write_identity
+from paxos_impl.library.tcp.server import _find_roster
 
 
 @pytest.mark.parametrize(

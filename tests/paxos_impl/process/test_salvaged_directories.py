@@ -3,8 +3,8 @@
 import pytest
 
 from paxos_impl import SetupError
-from paxos_impl.process.admin.salvage import _find_nodes
-from paxos_impl.process.identity import LOCAL_CLUSTER, Identity, write_identity
+from paxos_impl.library.admin.salvage import _find_nodes
+from paxos_impl.library.identity import LOCAL_CLUSTER, Identity, write_identity
 
 NAMES = ["r0", "r1", "r2"]
 

@@ -11,9 +11,9 @@ from ssl import CERT_NONE, PROTOCOL_TLS_SERVER, SSLContext
 import pytest
 
 from paxos_impl import Admin, KeyValueStore, NotExecuted, SetupError, connect, serve
-from paxos_impl.process.tcp.credentials import Secret
-from paxos_impl.process.tcp.options import tls_contexts
-from paxos_impl.process.tcp.tls import Tls
+from paxos_impl.library.tcp.credentials import Secret
+from paxos_impl.library.tcp.options import tls_contexts
+from paxos_impl.library.tcp.tls import Tls
 from tests.paxos_impl.process.test_admin import PATIENCE_S, Servers
 from tests.paxos_impl.process.test_tcp import make_certificate
 

@@ -18,15 +18,15 @@ from hypothesis import strategies as st
 
 from benchmarks.peers import free_ports
 from paxos_impl import Admin, NotExecuted, SetupError, connect
+from paxos_impl.library.identity import open_identity
+from paxos_impl.library.tcp import node_network, wire
+from paxos_impl.library.tcp.addresses import Address, parse_address, parse_addresses
+from paxos_impl.library.tcp.admission import Admission
+from paxos_impl.library.tcp.command_line import main
+from paxos_impl.library.tcp.credentials import Secret
+from paxos_impl.library.tcp.node_network import NodeNetwork
+from paxos_impl.library.tcp.tls import Tls
 from paxos_impl.messages import Accept, Command, Request
-from paxos_impl.process.identity import open_identity
-from paxos_impl.process.tcp import node_network, wire
-from paxos_impl.process.tcp.addresses import Address, parse_address, parse_addresses
-from paxos_impl.process.tcp.admission import Admission
-from paxos_impl.process.tcp.command_line import main
-from paxos_impl.process.tcp.credentials import Secret
-from paxos_impl.process.tcp.node_network import NodeNetwork
-from paxos_impl.process.tcp.tls import Tls
 
 PATIENCE_S = 60
 MACHINE = f"{Path(__file__).with_name('machines.py')}:Journal"

@@ -12,11 +12,11 @@ import time
 from contextlib import ExitStack, closing, suppress
 
 from paxos_impl import KeyValueStore, serve
+from paxos_impl.library.tcp import wire
+from paxos_impl.library.tcp.client_network import DEFAULT_CLUSTER
+from paxos_impl.library.tcp.credentials import Secret
+from paxos_impl.library.tcp.stream import Stream
 from paxos_impl.messages import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, OK, Command, Request
-from paxos_impl.process.tcp import wire
-from paxos_impl.process.tcp.client_network import DEFAULT_CLUSTER
-from paxos_impl.process.tcp.credentials import Secret
-from paxos_impl.process.tcp.stream import Stream
 
 STEP_S = 0.025
 RETRY_S = 0.2

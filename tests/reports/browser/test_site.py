@@ -61,10 +61,10 @@ KINDS = {
     "own-paxos-passes": Kind([f"{OWN_RUN} agrees.py"], {"PASS"}),
     "own-paxos-fails": Kind([f"{OWN_RUN} disagrees.py"], {"FAIL"}),
     "summary-passes": Kind(
-        [f"harness.make_torture --seed 1 -- --runs 3 --jobs 1 -- {RUN} -- {RUN} -- {SEARCH}"], {"PASS"}
+        [f"harness.commands.make_torture --seed 1 -- --runs 3 --jobs 1 -- {RUN} -- {RUN} -- {SEARCH}"], {"PASS"}
     ),
     "summary-fails": Kind(
-        [f"harness.make_torture --seed 1 -- {FIND_BUG} -- {RUN} -- {RUN} -- {SEARCH}"], {"PASS", "FAIL"}, "P01"
+        [f"harness.commands.make_torture --seed 1 -- {FIND_BUG} -- {RUN} -- {RUN} -- {SEARCH}"], {"PASS", "FAIL"}, "P01"
     ),
     "gate-passes": Kind([f"{GATE} --write-baseline --salts 1", GATE], {"PASS"}),
     "gate-fails": Kind([f"{GATE} --write-baseline --salts 1", f"{GATE} {BUG}"], {"FAIL"}, "P01"),

@@ -15,7 +15,7 @@ from reports.loading import load
 from reports.model import RunModel
 from reports.pages.sections.log_view import MAX_LINES, log_view
 from reports.pages.sections.operations import time_ticks
-from reports.paxos.agreement import log_grids
+from reports.paxos.slot_grid import log_grids
 from tests.reports import failures
 
 

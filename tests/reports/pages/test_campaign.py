@@ -9,8 +9,8 @@ import pytest
 
 from harness.campaigns.memory import CampaignMemory, learned_in
 from harness.record.search_files import SITES, write_json
-from nemesis.strategies.storm.memory import STEADY, Memory
-from nemesis.strategies.storm.table.counts import Context, Counts, Table
+from nemesis.search_memory.memory import STEADY, Memory
+from nemesis.search_memory.table.counts import Context, Counts, Table
 from nemesis.triggers.single_call import Cell
 from reports.listing import entries
 from reports.pages.campaign import grid, read_campaign, situations, write_campaign_page

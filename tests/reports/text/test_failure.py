@@ -7,10 +7,10 @@ import shutil
 import msgspec
 import pytest
 
+from harness.api.pytest_fixture import failure
 from harness.checkers.anomalies.causes import without_faults
 from harness.commands.run_output import print_verdict
-from harness.findings.finding import Finding
-from harness.pytest_fixture import failure
+from harness.failures.findings.finding import Finding
 from harness.record.results import RERUNS, Reruns, ShrinkFacts
 from nemesis.plan.reproducer import Symptom
 from reports.formats.summary import markdown, prose
@@ -18,7 +18,7 @@ from reports.loading import load
 from reports.pages.campaign import write_campaign_page
 from reports.pages.run_page import report_html
 from reports.text.failure import next_command, summarize_failure
-from tests.harness.checkers.blackbox.recordings import Run
+from tests.harness.programs.checks.recordings import Run
 
 
 def panicked(directory):

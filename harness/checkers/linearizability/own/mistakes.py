@@ -18,7 +18,7 @@ from harness.checkers.linearizability.own.states import State
 from harness.checkers.linearizability.own.trial import Refusal, overrides, try_step
 from harness.checkers.linearizability.sequential import BUNDLED, RECORDED, Illegal, Model
 from harness.errors import UserError
-from harness.introspection import loads_constant, signature
+from harness.systems.own_code.introspection import loads_constant, signature
 
 CONTRACT = 'return the next state, or Illegal("why") to reject the operation'
 HANDLE_UNKNOWN = "an operation without an answer has the result UNKNOWN: if op.pending, accept any result"

@@ -11,8 +11,8 @@ from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
 from harness.checkers.linearizability.sequential import Illegal
-from harness.own_code.modules import resolved
 from harness.systems.loading.used_names import all_names
+from harness.systems.own_code.modules import resolved
 
 MAX_OBJECTS = 50_000
 _NOT_THE_USERS = sys.stdlib_module_names | {"harness", "nemesis"}

@@ -12,8 +12,8 @@ from harness.devtools.known_bugs.releases.catalogue import Bug
 from harness.devtools.known_bugs.releases.signs import find_sign
 from harness.devtools.known_bugs.state import BugResult, Unmatched
 from harness.devtools.known_bugs.trial import found, seen_ns
+from harness.failures.findings.symptoms import failures_in, title
 from harness.failures.reproducing.retest import PlanRetest
-from harness.findings.symptoms import failures_in, title
 from harness.record.results import Results, Violation, read_results
 from harness.record.rows import RecordedRun
 from harness.stored.plans import load_plan

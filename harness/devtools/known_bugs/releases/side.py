@@ -18,7 +18,7 @@ from harness.devtools.known_bugs.rows import SEEDS_PER_TRIAL
 from harness.devtools.revisions import start_python
 from harness.errors import UserError
 from harness.failures.reproducing.retest import PlanRetest, RetestResult
-from harness.ipc.children import die_with_parent
+from harness.host.children import die_with_parent
 from harness.record.own_commit import PACKAGE_ROOT, own_version
 from harness.record.results import EXIT_INTERRUPTED, Verdict
 from harness.regression.checkout import check_out

@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 from harness.failures.explaining.decoding.formats import MAX_DEPTH, Tagged, decode_named, is_printable
 from harness.failures.explaining.decoding.framing import Marker
 from harness.failures.explaining.decoding.pickles import Call
-from harness.redaction.credentials import can_be_secret, is_secret_name, looks_random
-from harness.redaction.masking import Mask, placeholder_for
+from harness.record.redaction.credentials import can_be_secret, is_secret_name, looks_random
+from harness.record.redaction.masking import Mask, placeholder_for
 
 MAX_SEARCHED_ITEMS = 2000
 """A longer list or map is searched only this far for the wanted words."""

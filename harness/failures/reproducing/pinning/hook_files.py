@@ -12,7 +12,7 @@ from typing import Any
 
 from harness.backends.restored_files import Original, links_and_target
 from harness.failures.reproducing.pinning.pins import PinList
-from harness.redaction.secret_files import IS_SEARCHING
+from harness.record.redaction.secret_files import IS_SEARCHING
 
 
 @contextmanager

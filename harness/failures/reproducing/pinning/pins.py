@@ -19,8 +19,8 @@ import msgspec
 
 from harness.backends.restored_files import Original, link_target, links_and_target
 from harness.backends.restoring_mounts import copy_with_owner
-from harness.backends.virtual.fingerprint import file_hashes
-from harness.files import write_atomically
+from harness.host.files import write_atomically
+from harness.programs.virtual.fingerprint import file_hashes
 from harness.record.campaign_database import DATABASE
 from harness.record.store import LATEST
 

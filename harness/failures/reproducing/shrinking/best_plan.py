@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
+from harness.failures.findings.symptoms import is_same
 from harness.failures.reproducing.causes import SHORT_PLAN
 from harness.failures.reproducing.packing import PackMeasurement
 from harness.failures.reproducing.runner import Attempt, discard_record
@@ -17,11 +18,10 @@ from harness.failures.reproducing.shrinking.goal import Goal, Target
 from harness.failures.reproducing.shrinking.kept_plan import KeptPlan
 from harness.failures.reproducing.shrinking.rate_comparison import LOOKS, Outcome
 from harness.failures.reproducing.shrinking.runs import ShrinkRuns, is_valid
-from harness.findings.symptoms import is_same
 from harness.record.results import Verdict
 from nemesis.faults.verify import count_faults
 from nemesis.plan import Plan, encode_plan
-lazy from harness.failures.reproducing.shrinking.scripting.reducer import NO_SCRIPT
+lazy from harness.programs.servers.specifications.scripting.reducer import NO_SCRIPT
 
 SEEDS_WITHOUT_UNUSED = 3
 """An unused fault can affect the timing, so a plan without it gets this many tries."""

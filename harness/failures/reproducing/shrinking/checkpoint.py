@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 
 from harness.failures.reproducing.runner import Attempt, Runner, discard_record
-from harness.ownership import NotReplaced, containing, has_mark, remove_marked, write_marked
+from harness.host.ownership import NotReplaced, containing, has_mark, remove_marked, write_marked
 from nemesis.plan import Plan, encode_plan
 from nemesis.plan.reproducer import Symptom
 

@@ -3,9 +3,9 @@
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
+from harness.failures.findings.signature import Signature
+from harness.failures.findings.symptoms import is_damage, is_same
 from harness.failures.reproducing.runner import Attempt
-from harness.findings.signature import Signature
-from harness.findings.symptoms import is_damage, is_same
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import Symptom
 

@@ -6,10 +6,10 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from harness.failures.findings.symptoms import is_specific
 from harness.failures.reproducing.shrinking import rewrites
 from harness.failures.reproducing.shrinking.excerpt import LONG_WARM_UP_NS, WARM_UP_NS, FailedRun, nudge_ns
 from harness.failures.reproducing.shrinking.races import provoked_races
-from harness.findings.symptoms import is_specific
 from nemesis.faults import KINDS
 from nemesis.plan import Plan
 

@@ -3,13 +3,13 @@
 import itertools
 from collections.abc import Sequence
 
+from harness.failures.findings.symptoms import is_same
 from harness.failures.reproducing.packing import PackMeasurement
 from harness.failures.reproducing.reach import reach_of
 from harness.failures.reproducing.runner import Attempt, discard_record
 from harness.failures.reproducing.shrinking.best_plan import BestPlan
 from harness.failures.reproducing.shrinking.runs import ShrinkRuns, longest
 from harness.failures.reproducing.waits import Run, waits_of
-from harness.findings.symptoms import is_same
 from harness.record.results import Verdict
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import Packs, Reproducer, Symptom

@@ -7,7 +7,7 @@ import msgspec
 from harness.errors import UserError
 from harness.failures.reproducing.runner import Attempt, runner_for
 from harness.failures.reproducing.shrinking.result import ShrinkResult
-from harness.ownership import NotReplaced, claim_outputs, write_output
+from harness.host.ownership import NotReplaced, claim_outputs, write_output
 from harness.record.replacing import can_hold_run, is_recorded_run, replacing_run
 from harness.record.results import SHRINK_FACTS, SHRUNK_PLAN, SHRUNK_RUN, ShrinkFacts
 from harness.stored.plans import encode_recorded

@@ -8,12 +8,12 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from harness.failures.findings.symptoms import is_damage
 from harness.failures.reproducing.shrinking import rewrites
 from harness.failures.reproducing.shrinking.excerpt import WARM_UP_NS, FailedRun, start_ns
-from harness.findings.symptoms import is_damage
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan
-from nemesis.strategies.storm.kinds import CRASHES, STALL
+from nemesis.search_memory.kinds import CRASHES, STALL
 from nemesis.targets.aliases import LEADER
 from nemesis.triggers import FAULT, event_of
 

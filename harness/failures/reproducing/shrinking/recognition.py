@@ -6,13 +6,13 @@ That takes a few runs, where removing and simplifying the faults one by one take
 
 from msgspec.structs import replace
 
+from harness.failures.findings.signature import Signature
 from harness.failures.reproducing.causes import suspected_cause
 from harness.failures.reproducing.shrinking import rewrites
 from harness.failures.reproducing.shrinking.excerpt import FailedRun
-from harness.findings.signature import Signature
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import Plan
-from nemesis.strategies.storm.kinds import STALL
+from nemesis.search_memory.kinds import STALL
 
 
 def resembles(run: FailedRun, finding: Signature) -> bool:

@@ -19,7 +19,7 @@ from harness.failures.reproducing.shrinking.rewrites import FEW_FAULTS
 from harness.failures.reproducing.shrinking.state import ShrinkState, outline_of
 from nemesis.faults.verify import count_faults
 from nemesis.plan import Plan
-lazy from nemesis.strategies.storm.episode import BACKGROUND
+lazy from harness.programs.servers.storm.episode import BACKGROUND
 
 PATIENCE = 6
 """After this many removals have passed in a row, the failure may be a race."""

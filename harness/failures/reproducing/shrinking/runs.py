@@ -10,8 +10,8 @@ from pathlib import Path
 from harness.failures.reproducing.runner import Attempt, Runner, Tactics
 from harness.failures.reproducing.shrinking.clock import ShrinkClock
 from harness.failures.reproducing.trials import Trials
+from harness.host.temporary import TemporaryDirectory
 from harness.record.results import Verdict
-from harness.temporary import TemporaryDirectory
 from nemesis.plan import Plan, PlanError, validate
 
 

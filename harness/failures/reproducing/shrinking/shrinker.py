@@ -22,14 +22,14 @@ from harness.failures.reproducing.shrinking.moves import in_order
 from harness.failures.reproducing.shrinking.result import ShrinkResult
 from harness.failures.reproducing.shrinking.runs import ShrinkRuns
 from harness.record.results import Verdict
+from harness.runs.workers.deadline import OutOfTime
 from harness.systems.loading.from_plan import system_used
-from harness.workers.deadline import OutOfTime
 from nemesis.faults.verify import VERIFY, count_faults
 from nemesis.plan import Plan
 from nemesis.wording.clockless_steps import describe_step
 from nemesis.wording.injected_faults import narrative
 from nemesis.wording.planned_faults import describe
-lazy from harness.failures.reproducing.shrinking.scripting.steps import steps_of
+lazy from harness.programs.servers.specifications.scripting.steps import steps_of
 
 BUDGET = 400
 SEEDS_TO_REPRODUCE = 8

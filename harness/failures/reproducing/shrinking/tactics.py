@@ -14,7 +14,7 @@ Steps 2 to 4 repeat while the plan has many faults or rarely fails.
 With a specification, a script of calls replaces the load as soon as it fails too (``scripting/``), and steps 2 to 4 then
 happen there. That is tried before and after step 1 if the plan has few faults, and in any case at the end.
 
-The plan of a ``Consensus`` has steps of its own (``harness/consensus/shrinking.py``).
+The plan of a ``Consensus`` has steps of its own (``harness/programs/consensus/shrinking.py``).
 """
 
 import itertools
@@ -22,7 +22,6 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.backends.virtual.code_sites import known_coverage
 from harness.failures.reproducing.runner import Attempt, Best, Runner
 from harness.failures.reproducing.shrinking import isolation, recognition
 from harness.failures.reproducing.shrinking.cells import cells_alone
@@ -33,11 +32,12 @@ from harness.failures.reproducing.shrinking.refiner import GOOD_RATE, WORKABLE_R
 from harness.failures.reproducing.shrinking.remover import Remover
 from harness.failures.reproducing.shrinking.rewrites import FEW_FAULTS
 from harness.failures.reproducing.shrinking.state import ShrinkState
+from harness.programs.virtual.code_sites import known_coverage
 from harness.system_kind import kind_for
 from nemesis.faults.verify import count_faults
 from nemesis.plan import Plan, Workload
 from nemesis.plan.variations import variation
-lazy from harness.failures.reproducing.shrinking.scripting.reducer import CallReducer
+lazy from harness.programs.servers.specifications.scripting.reducer import CallReducer
 
 TRIES = 5
 ROUNDS = 6

@@ -21,23 +21,23 @@ import psutil
 from harness.backends.client_processes import ClientProcesses, Helper
 from harness.backends.contract import BackendError, BlackBoxBackend, LimitReached, Note
 from harness.backends.link_proxy import ProxyConnection
-from harness.backends.maelstrom import notices
-from harness.backends.maelstrom.host import Setup, init_body
-from harness.backends.maelstrom.program import last_output
-from harness.backends.maelstrom.silence import IdleDetector, why_silent
 from harness.backends.memory_limit import MemoryLimit
 from harness.backends.observers.watch import Check, Watch
 from harness.backends.python_command import python
 from harness.backends.real_time import Member, RealTimeBackend
 from harness.backends.restored_files import RESTORATION
-from harness.ipc.children import wait_or_kill
-from harness.maelstrom.messages import BAD_LINES, HOST, line_of
-from harness.maelstrom.setting import read_setting
+from harness.foreign.maelstrom.backend import notices
+from harness.foreign.maelstrom.backend.host import Setup, init_body
+from harness.foreign.maelstrom.backend.program import last_output
+from harness.foreign.maelstrom.backend.silence import IdleDetector, why_silent
+from harness.foreign.maelstrom.messages import BAD_LINES, HOST, line_of
+from harness.foreign.maelstrom.setting import read_setting
+from harness.host.children import wait_or_kill
+from harness.host.temporary import TemporaryDirectory
 from harness.systems.bundled.maelstrom import CLIENTS
 from harness.systems.loading.find import call_hook
 from harness.systems.loading.from_plan import system_of
 from harness.systems.system import Cluster, Node, System, functions_of
-from harness.temporary import TemporaryDirectory
 from nemesis.backend_interface import Evidence, LinkRule, NotSupported
 from nemesis.faults import KindsWhere, Parameter, Trait, kinds_with
 from nemesis.plan import Plan, encode_plan, members
@@ -129,7 +129,7 @@ class MaelstromBackend(RealTimeBackend[Member]):
         load, far_load = SeqQueue.pair()
         with (logs / self.switch_log).open("wb") as log:
             fds = (far.fileno(), far_load.fileno())
-            command = [*python("harness.backends.maelstrom.host"), *map(str, fds)]
+            command = [*python("harness.foreign.maelstrom.backend.host"), *map(str, fds)]
             self._host = subprocess.Popen(
                 command, pass_fds=fds, stdin=subprocess.DEVNULL, stdout=log, stderr=log, process_group=0
             )
@@ -352,7 +352,7 @@ _: type[BlackBoxBackend] = MaelstromBackend  # mypy checks the contract
 
 
 class NestedMaelstromBackend(MaelstromBackend):
-    """The same backend as a traced process, in virtual time (``runs/nested.py``)."""
+    """The same backend as a traced process, in virtual time (``foreign/maelstrom/nested.py``)."""
 
     @staticmethod
     def unsupported_kinds() -> dict[str, str]:

@@ -4,8 +4,8 @@ import socket
 from collections.abc import Callable
 from contextlib import suppress
 
-from harness.backends.maelstrom.event_loop import EventLoop
-from harness.maelstrom.messages import encode, read_head
+from harness.foreign.maelstrom.backend.event_loop import EventLoop
+from harness.foreign.maelstrom.messages import encode, read_head
 
 
 class Client:

@@ -37,23 +37,23 @@ from harness.backends.isolation.namespaces import (
     unshare,
 )
 from harness.backends.link_proxy import LinkProxy, answer_frames
-from harness.backends.maelstrom import notices
-from harness.backends.maelstrom.client_listener import Client, ClientListener
-from harness.backends.maelstrom.event_loop import EventLoop
-from harness.backends.maelstrom.latency import HostDelay, Latencies
-from harness.backends.maelstrom.message_log import MessageLog, MessageTrace
-from harness.backends.maelstrom.program import FINAL_READS, PeerMessage, Program
 from harness.backends.output_limit import prints_too_much
 from harness.backends.restored_files import Restoration
 from harness.backends.restoring_mounts import restore_files
-from harness.clients.processes import run_load
-from harness.ipc.children import print_to
-from harness.ipc.syscalls import pidfd_open
-from harness.maelstrom import messages
-from harness.maelstrom.messages import HOST, SERVICES, Envelope, encode, read_envelope, read_head
-from harness.maelstrom.services import Services
-from harness.maelstrom.setting import MESSAGES_LOG, read_setting
-from harness.maelstrom.topology import neighbours
+from harness.foreign.maelstrom import messages
+from harness.foreign.maelstrom.backend import notices
+from harness.foreign.maelstrom.backend.client_listener import Client, ClientListener
+from harness.foreign.maelstrom.backend.event_loop import EventLoop
+from harness.foreign.maelstrom.backend.latency import HostDelay, Latencies
+from harness.foreign.maelstrom.backend.message_log import MessageLog, MessageTrace
+from harness.foreign.maelstrom.backend.program import FINAL_READS, PeerMessage, Program
+from harness.foreign.maelstrom.messages import HOST, SERVICES, Envelope, encode, read_envelope, read_head
+from harness.foreign.maelstrom.services import Services
+from harness.foreign.maelstrom.setting import MESSAGES_LOG, read_setting
+from harness.foreign.maelstrom.topology import neighbours
+from harness.host.children import print_to
+from harness.host.syscalls import pidfd_open
+from harness.programs.clients.processes import run_load
 from harness.systems.bundled.maelstrom import ENVELOPE
 from harness.systems.loading.from_plan import system_used
 from harness.systems.system import Cluster

@@ -4,7 +4,7 @@ import math
 from bisect import bisect_left
 from itertools import accumulate
 
-from harness.maelstrom.setting import Setting
+from harness.foreign.maelstrom.setting import Setting
 from harness.record.quantiles import rank
 from nemesis.draws import Draw, stream
 

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import msgspec
 
-from harness.backends.maelstrom.program import PeerMessage
-from harness.maelstrom.messages import Envelope, line_of
+from harness.foreign.maelstrom.backend.program import PeerMessage
+from harness.foreign.maelstrom.messages import Envelope, line_of
 from harness.record.rows import AgentEvent, RowWriter
 
 MESSAGES_KEPT = 200_000

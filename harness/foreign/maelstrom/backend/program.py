@@ -18,7 +18,7 @@ import msgspec
 from harness.backends.exits import EXIT_OUTPUT_LINES
 from harness.backends.isolation.namespaces import die_with_parent
 from harness.backends.output import NodeOutput
-from harness.ipc.syscalls import pidfd_open
+from harness.host.syscalls import pidfd_open
 from harness.record.log_lines import last_lines
 
 FAR_BEHIND = 1000

@@ -15,8 +15,8 @@ from multiprocessing.connection import wait as wait_readable
 
 import psutil
 
-from harness.backends.maelstrom.program import environment
-from harness.ipc import procfs
+from harness.foreign.maelstrom.backend.program import environment
+from harness.host import procfs
 
 IDLE_S = 1.0
 """How long a program must be idle before a second copy is started for diagnosis."""

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from harness.ipc.children import die_with_parent
+from harness.host.children import die_with_parent
 from harness.paxos.backends import rot
 from harness.paxos.backends.lockstep.messages import Answer, Effect, FileChange, Request, Traced, decode_request, encode
 from paxos_impl.ipc.seq_queue import SeqQueue

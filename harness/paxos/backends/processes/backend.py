@@ -28,15 +28,15 @@ from harness.backends.exits import check_not_killed
 from harness.backends.link_proxy import ProxyConnection
 from harness.backends.observers.watch import Check, Watch
 from harness.backends.real_time import NO_MEMORY, RealTimeBackend, Step
-from harness.ipc.syscalls import memfd_create
+from harness.host.syscalls import memfd_create
 from harness.paxos.backends.processes.agent_monitor import EXIT_MEANINGS, EXIT_RECORD
 from harness.paxos.backends.processes.agent_process import client_log, log_path, panel_of
 from harness.paxos.backends.processes.device_checks import device_checks, durable_files, present_files
-from harness.paxos.backends.processes.launcher import Launcher
 from harness.paxos.backends.processes.messages import Exited, Failed, Setup, Started
 from harness.paxos.backends.processes.node import ClockFault, ProcessNode
 from harness.paxos.backends.processes.panel import PANEL_BYTES, WATCH_BITS, Word
 from harness.paxos.backends.processes.power import lose_unsynced
+from harness.paxos.launcher import Launcher
 from harness.paxos.system import agent_specs, agents_playing
 from nemesis.backend_interface import Evidence, MemberChange, NotSupported
 from nemesis.draws import stream

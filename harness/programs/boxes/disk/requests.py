@@ -10,12 +10,12 @@ import stat
 import time
 from collections.abc import Callable
 
-from harness.backends.boxes.disk import protocol
-from harness.backends.boxes.disk.handles import Handles
-from harness.backends.boxes.disk.protocol import ROOT_NODE, Ability, Operation, Valid
 from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.space import Space
 from harness.backends.disk_model.volume import NAME_BYTES_MAX, Volume
+from harness.programs.boxes.disk import protocol
+from harness.programs.boxes.disk.handles import Handles
+from harness.programs.boxes.disk.protocol import ROOT_NODE, Ability, Operation, Valid
 
 WRITE_BYTES_MAX = 1 << 20
 PAGES_MAX = 256

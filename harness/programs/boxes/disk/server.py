@@ -27,14 +27,14 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from harness.backends.boxes.disk import control as wire
-from harness.backends.boxes.disk import protocol
-from harness.backends.boxes.disk.plain_folder import export_folder, import_folder
-from harness.backends.boxes.disk.protocol import ROOT_NODE, Operation
-from harness.backends.boxes.disk.requests import WRITE_BYTES_MAX, Reply, Requests
-from harness.backends.boxes.disk.size_limit import HostSpace
 from harness.backends.disk_model.data_log import Coverage
 from harness.backends.disk_model.inodes import Inode
+from harness.programs.boxes.disk import control as wire
+from harness.programs.boxes.disk import protocol
+from harness.programs.boxes.disk.plain_folder import export_folder, import_folder
+from harness.programs.boxes.disk.protocol import ROOT_NODE, Operation
+from harness.programs.boxes.disk.requests import WRITE_BYTES_MAX, Reply, Requests
+from harness.programs.boxes.disk.size_limit import HostSpace
 from nemesis.backend_interface import Evidence
 from nemesis.draws import stream
 from nemesis.faults.disks import LAST_ERROR

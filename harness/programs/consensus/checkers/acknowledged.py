@@ -18,13 +18,13 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox.facts import note
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import nothing_checked
 from harness.checkers.recording import Recording
-from harness.consensus.checkers.crashed_agents import ALIVE_NOTE, crash_times
-from harness.consensus.checkers.printed_record import quoted, record_of
-from harness.consensus.system import ACKNOWLEDGED, GAPS
+from harness.programs.checks.facts import note
+from harness.programs.consensus.checkers.crashed_agents import ALIVE_NOTE, crash_times
+from harness.programs.consensus.checkers.printed_record import quoted, record_of
+from harness.programs.consensus.system import ACKNOWLEDGED, GAPS
 from harness.record.excuses import UNPRINTED_WRITE, Excuse
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.text.times import instant

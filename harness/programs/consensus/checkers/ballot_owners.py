@@ -9,7 +9,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable
 from statistics import fmean
 
-from harness.consensus.checkers.printed_record import Step
+from harness.programs.consensus.checkers.printed_record import Step
 from harness.record.arrivals import Arrivals
 from nemesis.plan import MILLISECOND
 

@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
-from harness.checkers.blackbox.facts import FINISHED_NOTE, node_of, note
 from harness.checkers.case import Case
+from harness.programs.checks.facts import FINISHED_NOTE, node_of, note
 from harness.record.log_lines import LogLine
 from harness.record.rows import FaultEvent
 from nemesis.faults import Trait, has_trait

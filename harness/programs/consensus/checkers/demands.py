@@ -1,14 +1,15 @@
 """Which properties a run of a system with a printed log must show, given its declarations and its plan."""
 
-from harness.checkers.blackbox import crashes, not_formed, recovery
-from harness.checkers.blackbox.demands import black_box_demands
 from harness.checkers.case import Case
 from harness.checkers.properties import Demand, Demands, checked_by, not_applicable, waived
-from harness.consensus.checkers import acknowledged, agreement, validity, votes
-from harness.consensus.checkers.client_values import is_plain_write
-from harness.consensus.checkers.liveness import Liveness
-from harness.consensus.checkers.printed_record import record_of
-from harness.consensus.system import CATCH_UP, NOTE, PROGRESS
+from harness.programs.checks import crashes, not_formed, recovery
+from harness.programs.checks.demands import black_box_demands
+from harness.programs.consensus.checkers import acknowledged, validity, votes
+from harness.programs.consensus.checkers import learned_lines as agreement
+from harness.programs.consensus.checkers.client_values import is_plain_write
+from harness.programs.consensus.checkers.liveness import Liveness
+from harness.programs.consensus.checkers.printed_record import record_of
+from harness.programs.consensus.system import CATCH_UP, NOTE, PROGRESS
 
 _NO_CLIENT = "the system has no client"
 

@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from harness.consensus.checkers.printed_record import Step
-from harness.consensus.checkers.step_order.hidden_steps import ALL_INSTANCES
-from harness.consensus.checkers.step_order.uncertainty import Cause, Uncertainty
-from harness.consensus.checkers.vote_rules import Breach, VoteRules
+from harness.programs.consensus.checkers.printed_record import Step
+from harness.programs.consensus.checkers.step_order.hidden_steps import ALL_INSTANCES
+from harness.programs.consensus.checkers.step_order.uncertainty import Cause, Uncertainty
+from harness.programs.consensus.checkers.vote_rules import Breach, VoteRules
 
 _Blame = tuple[str, Cause]
 """An acceptor, and what makes its lines uncertain."""

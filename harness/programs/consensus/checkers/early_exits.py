@@ -10,14 +10,14 @@ from collections.abc import Iterator
 from operator import attrgetter
 from typing import NamedTuple
 
-from harness.checkers.blackbox import crashes
-from harness.checkers.blackbox.child_exits import ChildExit, child_exits, fatal_error
-from harness.checkers.blackbox.excused_exits import Stop, rule_for_stop, was_told_to_leave
-from harness.checkers.blackbox.exposure import SHUTDOWN_NS
-from harness.checkers.blackbox.facts import FINISHED_NOTE, THREAD_EXIT_NOTE, node_of, restarts, trusted
 from harness.checkers.case import Case
 from harness.checkers.recording import Exit, Recording
-from harness.consensus.checkers.printed_record import Step, record_of
+from harness.programs.checks import crashes
+from harness.programs.checks.child_exits import ChildExit, child_exits, fatal_error
+from harness.programs.checks.excused_exits import Stop, rule_for_stop, was_told_to_leave
+from harness.programs.checks.exposure import SHUTDOWN_NS
+from harness.programs.checks.facts import FINISHED_NOTE, THREAD_EXIT_NOTE, node_of, restarts, trusted
+from harness.programs.consensus.checkers.printed_record import Step, record_of
 from harness.record.excuses import UNCONFIRMED_EXIT, Excuse, notable
 from harness.record.results import CheckResult, Verdict, Violation
 from harness.text.times import instant

@@ -14,8 +14,8 @@ from typing import NamedTuple
 
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording
-from harness.consensus.checkers.crashed_agents import crash_times
-from harness.consensus.checkers.printed_record import Step, record_of
+from harness.programs.consensus.checkers.crashed_agents import crash_times
+from harness.programs.consensus.checkers.printed_record import Step, record_of
 from harness.text.times import instant
 from nemesis.targets import majority_size
 

@@ -8,7 +8,7 @@ Without clients, no other check would judge a disk error, and only the user's ow
 """
 
 from harness.checkers.case import Case
-from harness.consensus.checkers.printed_record import record_of
+from harness.programs.consensus.checkers.printed_record import record_of
 from harness.record.rows import FaultEvent
 from nemesis.faults import KINDS
 

@@ -13,9 +13,9 @@ from itertools import groupby
 from typing import NamedTuple
 
 from harness.checkers.case import Case
-from harness.consensus.checkers.ballot_owners import proposers_of
-from harness.consensus.checkers.printed_record import ConsensusRecord, Step, record_of
-from harness.consensus.checkers.recorded_messages import arrivals_in
+from harness.programs.consensus.checkers.ballot_owners import proposers_of
+from harness.programs.consensus.checkers.printed_record import ConsensusRecord, Step, record_of
+from harness.programs.consensus.checkers.recorded_messages import arrivals_in
 from harness.record.rows import NO_NODE
 from harness.record.terms import Term
 from nemesis.targets import majority_size

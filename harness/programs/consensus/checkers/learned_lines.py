@@ -12,13 +12,19 @@ from itertools import islice
 from msgspec import to_builtins
 from msgspec.structs import replace
 
-from harness.checkers.blackbox.log_agreement import contrasted
 from harness.checkers.case import MAX_VIOLATIONS, Case, conclude
 from harness.checkers.printed_steps import cut_line_excuse
 from harness.checkers.recording import Recording, shortened
-from harness.consensus.checkers.printed_record import MAX_SHOWN_CHARACTERS, ConsensusRecord, Step, quoted, record_of
-from harness.consensus.checkers.served_share import why_no_evidence
-from harness.consensus.checkers.tested_scope import scope_of
+from harness.programs.checks.log_agreement import contrasted
+from harness.programs.consensus.checkers.printed_record import (
+    MAX_SHOWN_CHARACTERS,
+    ConsensusRecord,
+    Step,
+    quoted,
+    record_of,
+)
+from harness.programs.consensus.checkers.served_share import why_no_evidence
+from harness.programs.consensus.checkers.tested_scope import scope_of
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.text.lists import joined
 from harness.text.times import instant

@@ -23,17 +23,16 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox import recovery, undeclared_removals
-from harness.checkers.blackbox.facts import note
-from harness.checkers.blackbox.stalled_majority import stalls
+from harness.checkers.agreement import LearnedValues
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of, nothing_checked
-from harness.checkers.learned_values import LearnedValues
 from harness.checkers.properties import Demand, beyond_model, checked_by, not_applicable, waived
 from harness.checkers.recording import InjectedFault, Recording
-from harness.consensus.checkers import missing_decisions
-from harness.consensus.checkers.agreement import no_match
-from harness.consensus.checkers.crashed_agents import (
+from harness.programs.checks import recovery, undeclared_removals
+from harness.programs.checks.facts import note
+from harness.programs.checks.stalled_majority import stalls
+from harness.programs.consensus.checkers import missing_decisions
+from harness.programs.consensus.checkers.crashed_agents import (
     ALIVE_NOTE,
     crash_times,
     finish_times,
@@ -42,18 +41,19 @@ from harness.consensus.checkers.crashed_agents import (
     may_be_killed_child,
     unreplaced_children,
 )
-from harness.consensus.checkers.instance_gaps import Gaps
-from harness.consensus.checkers.known_quorums import REMOVED_NOTE, has_harmed_disk, last_removed_ns
-from harness.consensus.checkers.printed_record import ConsensusRecord, Step, quoted, record_of, values_of
-from harness.consensus.checkers.quiet_periods import (
+from harness.programs.consensus.checkers.instance_gaps import Gaps
+from harness.programs.consensus.checkers.known_quorums import REMOVED_NOTE, has_harmed_disk, last_removed_ns
+from harness.programs.consensus.checkers.learned_lines import no_match
+from harness.programs.consensus.checkers.printed_record import ConsensusRecord, Step, quoted, record_of, values_of
+from harness.programs.consensus.checkers.quiet_periods import (
     BEHIND_RULE,
     PROBES_FOR_EACH_NODE,
     STALLED_RULE,
     QuietPeriods,
     earliest_verdict_ns,
 )
-from harness.consensus.checkers.silent_agents import silent_agents
-from harness.consensus.system import CATCH_UP, GAPS, PROGRESS, probe_interval_s
+from harness.programs.consensus.checkers.silent_agents import silent_agents
+from harness.programs.consensus.system import CATCH_UP, GAPS, PROGRESS, probe_interval_s
 from harness.record.excuses import AIDED_LEARNER, SILENT_AGENT, UNCONFIRMED_GAP, UNLEARNED_INSTANCE, Excuse
 from harness.record.properties import Status
 from harness.record.results import CheckResult, Coverage, Verdict, Violation

@@ -2,9 +2,9 @@
 
 from collections.abc import Container, Iterator, Sequence
 
-from harness.checkers.learned_values import LearnedValues
+from harness.checkers.agreement import LearnedValues
 from harness.checkers.recording import Recording
-from harness.consensus.checkers.printed_record import Step, quoted
+from harness.programs.consensus.checkers.printed_record import Step, quoted
 from harness.record.results import Violation
 from harness.text.times import instant
 

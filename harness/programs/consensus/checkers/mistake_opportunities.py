@@ -16,11 +16,11 @@ from functools import cached_property
 from itertools import combinations, islice, pairwise
 from typing import NamedTuple
 
-from harness.consensus.checkers.ballot_order import Ballot, Reading
-from harness.consensus.checkers.printed_record import Step
-from harness.consensus.checkers.step_order.hidden_steps import ALL_INSTANCES
-from harness.consensus.checkers.step_timeline import StepTimeline
-from harness.consensus.checkers.vote_requests import Phase2, VoteRequests
+from harness.programs.consensus.checkers.ballot_order import Ballot, Reading
+from harness.programs.consensus.checkers.printed_record import Step
+from harness.programs.consensus.checkers.step_order.hidden_steps import ALL_INSTANCES
+from harness.programs.consensus.checkers.step_timeline import StepTimeline
+from harness.programs.consensus.checkers.vote_requests import Phase2, VoteRequests
 from harness.record import situations
 from harness.record.arrivals import Arrivals
 from harness.record.periods import Period

@@ -9,8 +9,8 @@ from collections.abc import Iterable, Iterator
 
 from harness.checkers.case import Case
 from harness.checkers.outages.black_box import BlackBoxWitness
-from harness.consensus.checkers.leaders import terms_of
-from harness.consensus.checkers.printed_record import record_of
+from harness.programs.consensus.checkers.leaders import terms_of
+from harness.programs.consensus.checkers.printed_record import record_of
 from harness.record.fault_reach import Obstacle
 from harness.record.majority import ConditionsOverTime
 from harness.record.outage_causes import Cause

@@ -20,7 +20,7 @@ from typing import NamedTuple
 
 from harness.checkers.case import Case
 from harness.checkers.recording import InjectedFault, Recording
-from harness.consensus.checkers.printed_record import Request, record_of
+from harness.programs.consensus.checkers.printed_record import Request, record_of
 from harness.record.availability import (
     MAX_THRESHOLD_NS,
     MIN_THRESHOLD_NS,

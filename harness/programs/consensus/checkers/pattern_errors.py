@@ -10,9 +10,10 @@ from msgspec.structs import replace
 from harness.checkers.case import Case
 from harness.checkers.printed_steps import stops_short, why_ambiguous, why_empty, why_misread
 from harness.checkers.withholding import withholding_excuses, without_violations
-from harness.consensus.checkers import agreement, validity, votes
-from harness.consensus.checkers.printed_record import ConsensusRecord, record_of
-from harness.consensus.system import ACKNOWLEDGED, CATCH_UP, PATTERNS, PROGRESS
+from harness.programs.consensus.checkers import learned_lines as agreement
+from harness.programs.consensus.checkers import validity, votes
+from harness.programs.consensus.checkers.printed_record import ConsensusRecord, record_of
+from harness.programs.consensus.system import ACKNOWLEDGED, CATCH_UP, PATTERNS, PROGRESS
 from harness.record.line_matches import swallows_another
 from harness.record.results import CheckResult, Verdict
 

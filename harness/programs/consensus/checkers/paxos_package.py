@@ -5,10 +5,10 @@ It is no ``Consensus``, because its stored plans have key-value clients, and bec
 
 from collections.abc import Iterator
 
-from harness.checkers.learned_values import LearnedValues
+from harness.checkers.agreement import LearnedValues
 from harness.checkers.recording import Recording
-from harness.consensus.checkers import missing_decisions
-from harness.consensus.checkers.printed_record import Step
+from harness.programs.consensus.checkers import missing_decisions
+from harness.programs.consensus.checkers.printed_record import Step
 from harness.record.results import Violation
 from harness.systems.bundled.paxos_package import LEARNED, RETRY_NS
 

@@ -14,10 +14,9 @@ from weakref import WeakKeyDictionary
 
 import msgspec
 
-from harness.checkers.blackbox.facts import note
+from harness.checkers.agreement import LearnedValues
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
-from harness.checkers.learned_values import LearnedValues
 from harness.checkers.printed_steps import (
     LineTest,
     is_confirmed,
@@ -26,9 +25,10 @@ from harness.checkers.printed_steps import (
     whole_at_clean_exit,
 )
 from harness.checkers.recording import shortened
-from harness.consensus.checkers.client_values import first_uses, must_be_stored, values_in
-from harness.consensus.checkers.step_order.activity_timelines import ROUNDING_NS
-from harness.consensus.system import NOTE, PATTERNS, Declaration
+from harness.programs.checks.facts import note
+from harness.programs.consensus.checkers.client_values import first_uses, must_be_stored, values_in
+from harness.programs.consensus.checkers.step_order.activity_timelines import ROUNDING_NS
+from harness.programs.consensus.system import NOTE, PATTERNS, Declaration
 from harness.record.log_lines import LogLine, Logs, Printed
 from harness.record.pattern_search import all_matches
 from harness.record.rows import NO_NODE, SUBMISSIONS, Operation, read_rows

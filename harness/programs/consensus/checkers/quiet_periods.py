@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from harness.checkers.case import Case
 from harness.checkers.recording import InjectedFault, Recording
-from harness.consensus.checkers.printed_record import Request, quoted, record_of
+from harness.programs.consensus.checkers.printed_record import Request, quoted, record_of
 from harness.record.periods import Period, merged, split
 from harness.record.results import Violation
 from harness.text.times import instant

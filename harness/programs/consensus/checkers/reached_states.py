@@ -2,12 +2,12 @@
 
 from bisect import bisect_right
 
-from harness.checkers.blackbox.facts import node_of
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording
-from harness.consensus.checkers.printed_record import record_of
+from harness.programs.checks.facts import node_of
+from harness.programs.consensus.checkers.printed_record import record_of
+from harness.programs.consensus.strategy.states import RESTARTED, Step, states_in
 from nemesis.faults import Trait, has_trait
-from nemesis.strategies.consensus.states import RESTARTED, Step, states_in
 from nemesis.triggers.printed_ballots import likeliest_reading
 from nemesis.triggers.printed_steps import ACCEPTED, LEARNED, PROMISED
 

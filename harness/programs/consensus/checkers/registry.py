@@ -4,7 +4,11 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox import (
+from harness.checkers.case import Case, conclude
+from harness.checkers.coverage import all_of
+from harness.checkers.recorded import availability
+from harness.checkers.registry import Check, check_black_box, entries, guarded, run_all
+from harness.programs.checks import (
     assertions,
     complete_record,
     crashes,
@@ -14,19 +18,16 @@ from harness.checkers.blackbox import (
     recovery,
     user_checkers,
 )
-from harness.checkers.blackbox.facts import note
-from harness.checkers.case import Case, conclude
-from harness.checkers.coverage import all_of
-from harness.checkers.recorded import availability
-from harness.checkers.registry import Check, check_black_box, entries, guarded, run_all
-from harness.consensus.checkers import acknowledged, agreement, early_exits, liveness, validity, votes
-from harness.consensus.checkers.client_values import is_plain_write
-from harness.consensus.checkers.known_quorums import first_change_of_model_ns
-from harness.consensus.checkers.pattern_errors import without_misreadings
-from harness.consensus.checkers.printed_record import record_of
-from harness.consensus.checkers.suspicious_steps import descents_in
-from harness.consensus.checkers.tested_scope import transports_of
-from harness.consensus.system import CATCH_UP, NOTE, PATTERNS, PROGRESS
+from harness.programs.checks.facts import note
+from harness.programs.consensus.checkers import acknowledged, early_exits, liveness, validity, votes
+from harness.programs.consensus.checkers import learned_lines as agreement
+from harness.programs.consensus.checkers.client_values import is_plain_write
+from harness.programs.consensus.checkers.known_quorums import first_change_of_model_ns
+from harness.programs.consensus.checkers.pattern_errors import without_misreadings
+from harness.programs.consensus.checkers.printed_record import record_of
+from harness.programs.consensus.checkers.suspicious_steps import descents_in
+from harness.programs.consensus.checkers.tested_scope import transports_of
+from harness.programs.consensus.system import CATCH_UP, NOTE, PATTERNS, PROGRESS
 from harness.record.excuses import in_one_run
 from harness.record.results import CHECK_PREFIX, CheckResult, Coverage, Verdict, Violation
 from harness.systems.loading.from_plan import named_system

@@ -1,7 +1,7 @@
 """Counts the files that the nodes have replaced under load, as they may when they compact their logs."""
 
 from harness.checkers.case import Case
-from harness.consensus.checkers.crashed_agents import crash_times
+from harness.programs.consensus.checkers.crashed_agents import crash_times
 from harness.record.file_operations import read_file_operations
 
 

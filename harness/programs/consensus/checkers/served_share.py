@@ -1,7 +1,7 @@
 """Finds a run of a search whose faults have hardly let the program decide anything. Such a run tests little."""
 
 from harness.checkers.case import Case
-from harness.consensus.checkers.printed_record import record_of
+from harness.programs.consensus.checkers.printed_record import record_of
 
 HINDERED_SHARE = 0.2
 """Below this, the later runs get faster links."""

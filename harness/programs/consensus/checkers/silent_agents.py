@@ -9,8 +9,8 @@ from collections.abc import Collection, Iterator, Sequence
 
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording
-from harness.consensus.checkers.crashed_agents import crash_times, killed_children
-from harness.consensus.checkers.printed_record import ConsensusRecord, Request, Step, record_of
+from harness.programs.consensus.checkers.crashed_agents import crash_times, killed_children
+from harness.programs.consensus.checkers.printed_record import ConsensusRecord, Request, Step, record_of
 from harness.text.lists import joined
 
 

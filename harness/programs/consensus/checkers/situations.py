@@ -7,22 +7,22 @@ from collections.abc import Iterator
 from functools import cache, cached_property
 from operator import attrgetter
 
-from harness.checkers.blackbox.facts import node_of, note
 from harness.checkers.case import Case
 from harness.checkers.recording import InjectedFault, Recording
-from harness.consensus.checkers.ballot_order import Ballot, Reading, readings
-from harness.consensus.checkers.ballot_owners import proposers_of
-from harness.consensus.checkers.mistake_opportunities import Electorate, Observed, count_exposures
-from harness.consensus.checkers.printed_record import ConsensusRecord, Step, record_of
-from harness.consensus.checkers.reached_states import reached_states
-from harness.consensus.checkers.recorded_messages import arrivals_in
-from harness.consensus.checkers.replaced_files import count_replaced_files
-from harness.consensus.checkers.served_share import is_hindered
-from harness.consensus.checkers.skips import count_skips
-from harness.consensus.checkers.step_order.best_evidence import timelines_of, uncertainty_in
-from harness.consensus.checkers.suspicious_steps import descents_in
-from harness.consensus.checkers.vote_requests import VoteRequests
-from harness.consensus.system import NOTE
+from harness.programs.checks.facts import node_of, note
+from harness.programs.consensus.checkers.ballot_order import Ballot, Reading, readings
+from harness.programs.consensus.checkers.ballot_owners import proposers_of
+from harness.programs.consensus.checkers.mistake_opportunities import Electorate, Observed, count_exposures
+from harness.programs.consensus.checkers.printed_record import ConsensusRecord, Step, record_of
+from harness.programs.consensus.checkers.reached_states import reached_states
+from harness.programs.consensus.checkers.recorded_messages import arrivals_in
+from harness.programs.consensus.checkers.replaced_files import count_replaced_files
+from harness.programs.consensus.checkers.served_share import is_hindered
+from harness.programs.consensus.checkers.skips import count_skips
+from harness.programs.consensus.checkers.step_order.best_evidence import timelines_of, uncertainty_in
+from harness.programs.consensus.checkers.suspicious_steps import descents_in
+from harness.programs.consensus.checkers.vote_requests import VoteRequests
+from harness.programs.consensus.system import NOTE
 from harness.record import situations
 from harness.record.arrivals import Arrivals
 from harness.record.periods import Period

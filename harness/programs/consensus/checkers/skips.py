@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from harness.checkers.recording import InjectedFault
-from harness.consensus.checkers.printed_record import ConsensusRecord, Step
+from harness.programs.consensus.checkers.printed_record import ConsensusRecord, Step
 from harness.record import situations
 from nemesis.strategies.explored import LAGS, skips_after
 

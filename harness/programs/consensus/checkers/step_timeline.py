@@ -5,8 +5,8 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator
 from itertools import accumulate
 
-from harness.consensus.checkers.ballot_order import Ballot
-from harness.consensus.checkers.printed_record import Step
+from harness.programs.consensus.checkers.ballot_order import Ballot
+from harness.programs.consensus.checkers.printed_record import Step
 
 
 class StepTimeline:

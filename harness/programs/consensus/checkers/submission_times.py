@@ -5,10 +5,10 @@ from collections import defaultdict
 from functools import cached_property
 
 from harness.checkers.case import Case
-from harness.consensus.checkers.printed_record import Step, record_of
-from harness.consensus.checkers.step_order.activity_timelines import ROUNDING_NS
-from harness.consensus.checkers.step_order.best_evidence import uncertainty_in
-from harness.consensus.checkers.step_order.uncertainty import Uncertainty
+from harness.programs.consensus.checkers.printed_record import Step, record_of
+from harness.programs.consensus.checkers.step_order.activity_timelines import ROUNDING_NS
+from harness.programs.consensus.checkers.step_order.best_evidence import uncertainty_in
+from harness.programs.consensus.checkers.step_order.uncertainty import Uncertainty
 
 
 class Submissions:

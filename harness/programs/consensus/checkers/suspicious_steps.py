@@ -8,10 +8,10 @@ from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from harness.checkers.case import Case
-from harness.consensus.checkers.ballot_order import Reading, readings
-from harness.consensus.checkers.printed_record import Step, quoted, record_of
-from harness.consensus.checkers.step_order.best_evidence import uncertainty_in
-from harness.consensus.checkers.step_order.hidden_steps import ALL_INSTANCES
+from harness.programs.consensus.checkers.ballot_order import Reading, readings
+from harness.programs.consensus.checkers.printed_record import Step, quoted, record_of
+from harness.programs.consensus.checkers.step_order.best_evidence import uncertainty_in
+from harness.programs.consensus.checkers.step_order.hidden_steps import ALL_INSTANCES
 from harness.record.excuses import SUSPICIOUS_STEP, Excuse, notable
 from harness.text.times import instant
 

@@ -3,18 +3,18 @@
 from collections import Counter
 from collections.abc import Sequence
 
-from harness.checkers.blackbox.facts import declared as declared_checks
-from harness.checkers.blackbox.facts import note, verifications
 from harness.checkers.case import Case
-from harness.consensus.checkers.printed_record import ConsensusRecord, record_of
-from harness.consensus.checkers.tried_circumstances import circumstances_in
-from harness.consensus.system import NOTE
+from harness.programs.checks.facts import declared as declared_checks
+from harness.programs.checks.facts import note, verifications
+from harness.programs.consensus.checkers.printed_record import ConsensusRecord, record_of
+from harness.programs.consensus.checkers.tried_circumstances import circumstances_in
+from harness.programs.consensus.strategy.time_scale import pace_in_words
+from harness.programs.consensus.system import NOTE
 from harness.record import aimed_reads
 from harness.record.scope import Scope
 from nemesis.faults.clients import DONE
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Pace
-from nemesis.strategies.consensus.time_scale import pace_in_words
 
 ENOUGH_ACCEPTORS = 5
 """With fewer, a proposer's own vote and one more are a quorum, which hides mistakes in counting."""

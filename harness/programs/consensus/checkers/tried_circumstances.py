@@ -1,10 +1,10 @@
 """Finds which circumstances of the search one run has really had, and why it lacked the others."""
 
 from harness.checkers.case import Case
-from harness.consensus.checkers.printed_record import record_of
+from harness.programs.consensus.checkers.printed_record import record_of
+from harness.programs.consensus.strategy.circumstances import DENSE, DENSE_LOAD
+from harness.programs.consensus.strategy.time_scale import TimeScale
 from harness.record.scope import TOO_SHORT
-from nemesis.strategies.consensus.circumstances import DENSE, DENSE_LOAD
-from nemesis.strategies.consensus.time_scale import TimeScale
 from nemesis.tolerance.fault_model import UDP
 
 DENSE_INSTANCES = 20

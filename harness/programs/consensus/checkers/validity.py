@@ -11,17 +11,17 @@ from itertools import islice
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox.demands import MODEL_CHECKS
-from harness.checkers.blackbox.facts import final_reads_end_ns
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of, nothing_checked
 from harness.checkers.properties import Demand, checked_by, not_applicable, waived
 from harness.checkers.recording import Recording
-from harness.consensus.checkers.agreement import no_match
-from harness.consensus.checkers.client_values import is_plain_write, is_value, values_in
-from harness.consensus.checkers.printed_record import ConsensusRecord, Step, quoted, record_of
-from harness.consensus.checkers.submission_times import Submissions
-from harness.consensus.system import VALIDITY
+from harness.programs.checks.demands import MODEL_CHECKS
+from harness.programs.checks.facts import final_reads_end_ns
+from harness.programs.consensus.checkers.client_values import is_plain_write, is_value, values_in
+from harness.programs.consensus.checkers.learned_lines import no_match
+from harness.programs.consensus.checkers.printed_record import ConsensusRecord, Step, quoted, record_of
+from harness.programs.consensus.checkers.submission_times import Submissions
+from harness.programs.consensus.system import VALIDITY
 from harness.record.excuses import STEP_IN_DOUBT, Excuse
 from harness.record.results import CheckResult, Verdict, Violation
 from harness.text.times import instant

@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import cache, cached_property, partial
 from typing import NamedTuple
 
-from harness.consensus.checkers.printed_record import Step
+from harness.programs.consensus.checkers.printed_record import Step
 from harness.record.arrivals import Arrivals, Transmission, sent_between
 from nemesis.plan import MILLISECOND
 

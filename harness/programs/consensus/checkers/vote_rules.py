@@ -10,11 +10,11 @@ from itertools import accumulate, chain
 from typing import NamedTuple
 
 from harness.checkers import vote_rules
-from harness.consensus.checkers.ballot_order import Ballot, Reading
-from harness.consensus.checkers.printed_record import Step, quoted
-from harness.consensus.checkers.step_order.activity_timelines import ROUNDING_NS
-from harness.consensus.checkers.step_order.hidden_steps import ALL_INSTANCES, HiddenSteps
-from harness.consensus.checkers.step_order.uncertainty import Uncertainty
+from harness.programs.consensus.checkers.ballot_order import Ballot, Reading
+from harness.programs.consensus.checkers.printed_record import Step, quoted
+from harness.programs.consensus.checkers.step_order.activity_timelines import ROUNDING_NS
+from harness.programs.consensus.checkers.step_order.hidden_steps import ALL_INSTANCES, HiddenSteps
+from harness.programs.consensus.checkers.step_order.uncertainty import Uncertainty
 from harness.text.lists import joined
 
 

@@ -4,7 +4,7 @@ import threading
 
 import msgspec
 
-from harness.clients.digests import DigestComparison
+from harness.programs.clients.digests import DigestComparison
 from harness.systems.system import Cluster, System
 from nemesis.plan import SECOND
 from nemesis.recovery.verification import Order, Report

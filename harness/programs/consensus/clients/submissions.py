@@ -22,18 +22,18 @@ from pathlib import Path
 
 import msgspec
 
-from harness.clients.caller import close, describe_exception
-from harness.clients.context import current_context, open_system
-from harness.clients.operator_hooks import Actions, Restarts
-from harness.clients.rate_limit import RateLimit
-from harness.consensus.clients.digests import Digests
-from harness.consensus.clients.standard_input import Typist
-from harness.consensus.system import defines, load_hook, probe_interval_s
-from harness.own_code.calls import attempt
+from harness.programs.clients.caller import close, describe_exception
+from harness.programs.clients.context import current_context, open_system
+from harness.programs.clients.operator_hooks import Actions, Restarts
+from harness.programs.clients.rate_limit import RateLimit
+from harness.programs.consensus.clients.digests import Digests
+from harness.programs.consensus.clients.standard_input import Typist
+from harness.programs.consensus.system import defines, load_hook, probe_interval_s
 from harness.record.rows import SUBMISSIONS, Operation, OperationType, RowWriter
 from harness.systems.launching.node_command import command_words
 from harness.systems.loading.find import call_hook
 from harness.systems.loading.hooks import client_nodes
+from harness.systems.own_code.calls import attempt
 from harness.systems.system import Cluster, Node, Refused, System
 from nemesis.draws import stream
 from nemesis.plan import SECOND, Plan, Workload

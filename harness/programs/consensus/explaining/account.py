@@ -2,21 +2,21 @@
 
 from collections.abc import Iterator
 
-from harness.consensus.explaining.agent_names import AgentNames
-from harness.consensus.explaining.conversation import Conversation
-from harness.consensus.explaining.disks import Disks
-from harness.consensus.explaining.dispute import dispute_of
-from harness.consensus.explaining.faults import effects_on_messages, fault_events
-from harness.consensus.explaining.proposal_stacks import ProposalStacks
-from harness.consensus.explaining.sentences import Sentences
-from harness.consensus.explaining.setbacks import Setbacks
-from harness.consensus.explaining.story import Story
-from harness.consensus.explaining.timeline import MAX_OTHERS, Timeline
 from harness.failures.explaining.clues import Clue
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.payloads import Payloads
 from harness.failures.explaining.stacks import Taken
 from harness.failures.explaining.subject import Subject
+from harness.programs.consensus.explaining.agent_names import AgentNames
+from harness.programs.consensus.explaining.conversation import Conversation
+from harness.programs.consensus.explaining.disks import Disks
+from harness.programs.consensus.explaining.dispute import dispute_of
+from harness.programs.consensus.explaining.faults import effects_on_messages, fault_events
+from harness.programs.consensus.explaining.proposal_stacks import ProposalStacks
+from harness.programs.consensus.explaining.sentences import Sentences
+from harness.programs.consensus.explaining.setbacks import Setbacks
+from harness.programs.consensus.explaining.story import Story
+from harness.programs.consensus.explaining.timeline import MAX_OTHERS, Timeline
 from harness.record.explanation import Event, Explanation
 from harness.text.lists import joined
 from reports.wording import count

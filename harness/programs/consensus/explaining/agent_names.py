@@ -2,11 +2,11 @@
 
 from collections import Counter, defaultdict
 
-from harness.consensus.explaining.agents import Agent
-from harness.consensus.explaining.conversation import Conversation
-from harness.consensus.explaining.message_content import FieldPath
-from harness.consensus.explaining.story import Story
 from harness.failures.explaining.payloads import Payloads
+from harness.programs.consensus.explaining.agents import Agent
+from harness.programs.consensus.explaining.conversation import Conversation
+from harness.programs.consensus.explaining.message_content import FieldPath
+from harness.programs.consensus.explaining.story import Story
 
 MAX_SIGNATURE = 12
 MAX_COMPARED_MESSAGES = 200

@@ -4,9 +4,9 @@ from bisect import bisect_right
 from collections import Counter, defaultdict
 from typing import NamedTuple
 
-from harness.consensus.explaining.dispute import Dispute, Print
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.traffic import LOG_PRECISION_NS
+from harness.programs.consensus.explaining.dispute import Dispute, Print
 from harness.record.observations import Receipt
 
 LEAST_THREAD_SHARE = 0.9

@@ -7,12 +7,12 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from harness.consensus.explaining.agents import Agent, Agents
-from harness.consensus.explaining.dispute import Dispute
-from harness.consensus.explaining.message_content import Content, split
 from harness.failures.explaining.decoding.http import Call
 from harness.failures.explaining.evidence import CLIENTS, Direction, Evidence, direction_of
 from harness.failures.explaining.traffic import LOG_PRECISION_NS
+from harness.programs.consensus.explaining.agents import Agent, Agents
+from harness.programs.consensus.explaining.dispute import Dispute
+from harness.programs.consensus.explaining.message_content import Content, split
 from harness.record.observations import Message
 from nemesis.plan import MILLISECOND
 

@@ -5,14 +5,14 @@ from functools import cache, partial
 
 from msgspec.structs import replace
 
-from harness.consensus.explaining.dispute import Print
-from harness.consensus.explaining.message_content import Content, words_of
-from harness.consensus.explaining.story import Story
 from harness.failures.explaining.decoding.framing import decode
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.file_history import FileHistory
 from harness.failures.explaining.payloads import QUOTED_CHARACTERS, Payloads
 from harness.failures.explaining.phrasing import call_event, damage_event
+from harness.programs.consensus.explaining.dispute import Print
+from harness.programs.consensus.explaining.message_content import Content, words_of
+from harness.programs.consensus.explaining.story import Story
 from harness.record.explanation import Event
 from harness.record.observations import FileCall, FileUndone
 from harness.text.lists import joined

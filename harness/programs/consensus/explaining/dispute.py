@@ -6,10 +6,10 @@ from functools import cached_property
 from typing import Literal, NamedTuple
 
 from harness.checkers.case import Case
-from harness.consensus.checkers.printed_record import ConsensusRecord, Step, quoted, record_of
-from harness.consensus.checkers.vote_rules import Breach
-from harness.consensus.checkers.votes import InstanceVotes, votes_in
 from harness.failures.explaining.subject import Subject
+from harness.programs.consensus.checkers.printed_record import ConsensusRecord, Step, quoted, record_of
+from harness.programs.consensus.checkers.vote_rules import Breach
+from harness.programs.consensus.checkers.votes import InstanceVotes, votes_in
 from harness.record.rows import RecordedRun
 
 Verb = Literal["promised", "accepted", "learned"]

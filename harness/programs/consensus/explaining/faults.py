@@ -4,9 +4,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.consensus.explaining.dispute import Dispute
 from harness.failures.explaining.fault_lines import FaultLines
 from harness.failures.explaining.subject import Subject
+from harness.programs.consensus.explaining.dispute import Dispute
 from harness.record.explanation import Event
 from nemesis.faults import KINDS, Trait, has_trait
 from nemesis.tolerance.fault_model import UDP

@@ -12,9 +12,9 @@ A *hint* is an instance that a message is probably about. For example:
 from collections import Counter, defaultdict
 from typing import NamedTuple
 
-from harness.consensus.explaining.conversation import Conversation, Sent
-from harness.consensus.explaining.dispute import Dispute
-from harness.consensus.explaining.message_content import FieldPath
+from harness.programs.consensus.explaining.conversation import Conversation, Sent
+from harness.programs.consensus.explaining.dispute import Dispute
+from harness.programs.consensus.explaining.message_content import FieldPath
 
 LEAST_AGREEMENT = 0.5
 """An instance field agrees with more than this share of the hints."""

@@ -6,10 +6,10 @@ A *lead* is a message that the agent had received before, and that probably matt
 from collections import defaultdict, deque
 from collections.abc import Iterable
 
-from harness.consensus.explaining.agents import Agent
-from harness.consensus.explaining.conversation import REACTION_NS, Conversation, Delivery, Sent
-from harness.consensus.explaining.dispute import Dispute
-from harness.consensus.explaining.instance_field import instances_of
+from harness.programs.consensus.explaining.agents import Agent
+from harness.programs.consensus.explaining.conversation import REACTION_NS, Conversation, Delivery, Sent
+from harness.programs.consensus.explaining.dispute import Dispute
+from harness.programs.consensus.explaining.instance_field import instances_of
 
 MAX_LEADS = 7
 MAX_FOLLOWED = 28

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from itertools import islice, product
 from typing import NamedTuple
 
-from harness.consensus.explaining.message_content import ANY_POSITION, Content, Entry, FieldPath
+from harness.programs.consensus.explaining.message_content import ANY_POSITION, Content, Entry, FieldPath
 
 MAX_COMBINATIONS = 200
 MAX_KINDS = 8

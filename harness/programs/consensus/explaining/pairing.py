@@ -8,11 +8,11 @@ from collections import Counter, defaultdict
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from harness.consensus.explaining.conversation import REACTION_NS, Conversation, Delivery, Sent
-from harness.consensus.explaining.dispute import Dispute, Print, Verb
-from harness.consensus.explaining.message_content import Content, words_of
-from harness.consensus.explaining.message_layouts import Example, Layout, Marks, find_layouts
-from harness.consensus.explaining.rpc import Calls
+from harness.programs.consensus.explaining.conversation import REACTION_NS, Conversation, Delivery, Sent
+from harness.programs.consensus.explaining.dispute import Dispute, Print, Verb
+from harness.programs.consensus.explaining.message_content import Content, words_of
+from harness.programs.consensus.explaining.message_layouts import Example, Layout, Marks, find_layouts
+from harness.programs.consensus.explaining.rpc import Calls
 
 MAX_EXAMPLES = 60
 """So many steps of other instances help to find the layouts."""

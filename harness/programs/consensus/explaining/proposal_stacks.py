@@ -3,10 +3,10 @@
 Those are found by comparison: a broadcast of another kind, such as a Prepare, has the same innermost frames.
 """
 
-from harness.consensus.explaining.conversation import Sent
-from harness.consensus.explaining.story import Proposal, Story
 from harness.failures.explaining.clues import CERTAIN, Clue
 from harness.failures.explaining.stacks import Taken, without_shared_frames
+from harness.programs.consensus.explaining.conversation import Sent
+from harness.programs.consensus.explaining.story import Proposal, Story
 from harness.record.explanation import Event, Frame
 
 SEARCHED_MESSAGES = 300

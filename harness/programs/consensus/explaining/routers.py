@@ -2,9 +2,9 @@
 
 from collections import deque
 
-from harness.consensus.explaining.agents import Agent
-from harness.consensus.explaining.conversation import Conversation, Delivery, Sent
-from harness.consensus.explaining.dispute import Dispute
+from harness.programs.consensus.explaining.agents import Agent
+from harness.programs.consensus.explaining.conversation import Conversation, Delivery, Sent
+from harness.programs.consensus.explaining.dispute import Dispute
 
 LEAST_SHARE = 0.9
 """The share of its messages that a router has passed on. It may also greet the agents."""

@@ -2,9 +2,9 @@
 
 from functools import cached_property
 
-from harness.consensus.explaining.agents import Agent
-from harness.consensus.explaining.conversation import REACTION_NS, Conversation, Delivery, Sent
-from harness.consensus.explaining.message_content import Content, FieldPath
+from harness.programs.consensus.explaining.agents import Agent
+from harness.programs.consensus.explaining.conversation import REACTION_NS, Conversation, Delivery, Sent
+from harness.programs.consensus.explaining.message_content import Content, FieldPath
 
 LEAST_CALLS = 2
 """With fewer, any field that the response repeats would pass for an identifier."""

@@ -3,11 +3,11 @@
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 
-from harness.consensus.checkers.printed_record import quoted
-from harness.consensus.explaining.agent_names import AgentNames
-from harness.consensus.explaining.conversation import Delivery, Sent
-from harness.consensus.explaining.dispute import Print
-from harness.consensus.explaining.story import Ballot, Decision, Proposal, Reply, Story
+from harness.programs.consensus.checkers.printed_record import quoted
+from harness.programs.consensus.explaining.agent_names import AgentNames
+from harness.programs.consensus.explaining.conversation import Delivery, Sent
+from harness.programs.consensus.explaining.dispute import Print
+from harness.programs.consensus.explaining.story import Ballot, Decision, Proposal, Reply, Story
 from harness.text.lists import joined
 from harness.text.times import instant
 

@@ -4,7 +4,6 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from harness.consensus.explaining.dispute import Dispute, Print
 from harness.failures.explaining.clues import Clue
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.jump_lines import JumpLines
@@ -12,6 +11,7 @@ from harness.failures.explaining.jumps import Jumps
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.stacks import Taken, without_transport
 from harness.failures.explaining.subject import Subject
+from harness.programs.consensus.explaining.dispute import Dispute, Print
 from harness.record.explanation import Event
 from harness.record.observations import Message
 

@@ -4,14 +4,14 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from harness.consensus.checkers.ballot_order import readings
-from harness.consensus.explaining.agents import Agent
-from harness.consensus.explaining.conversation import Conversation, Delivery, Sent
-from harness.consensus.explaining.dispute import Dispute, Print, Verb
-from harness.consensus.explaining.likely_messages import Leads
-from harness.consensus.explaining.pairing import Cause, Pairing
-from harness.consensus.explaining.routers import bypass_routers
 from harness.failures.explaining.traffic import AT_ONCE_NS
+from harness.programs.consensus.checkers.ballot_order import readings
+from harness.programs.consensus.explaining.agents import Agent
+from harness.programs.consensus.explaining.conversation import Conversation, Delivery, Sent
+from harness.programs.consensus.explaining.dispute import Dispute, Print, Verb
+from harness.programs.consensus.explaining.likely_messages import Leads
+from harness.programs.consensus.explaining.pairing import Cause, Pairing
+from harness.programs.consensus.explaining.routers import bypass_routers
 
 RULES_OF_PROPOSALS = ("vote/two-values", "vote/contradicts-quorum", "vote/unsafe-value", "promise/no-quorum")
 MAX_BALLOTS = 5

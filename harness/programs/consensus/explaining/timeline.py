@@ -6,13 +6,13 @@ A step shares a line with a message only if that is its request.
 from collections import defaultdict
 from collections.abc import Iterator
 
-from harness.consensus.checkers.printed_record import quoted
-from harness.consensus.explaining.agent_names import AgentNames
-from harness.consensus.explaining.conversation import REACTION_NS, Delivery, Sent
-from harness.consensus.explaining.dispute import Print
-from harness.consensus.explaining.story import Proposal, Story
 from harness.failures.explaining.payloads import QUOTED_CHARACTERS, UNFOLDED_CHARACTERS, Payloads
 from harness.failures.explaining.phrasing import LATE_NS
+from harness.programs.consensus.checkers.printed_record import quoted
+from harness.programs.consensus.explaining.agent_names import AgentNames
+from harness.programs.consensus.explaining.conversation import REACTION_NS, Delivery, Sent
+from harness.programs.consensus.explaining.dispute import Print
+from harness.programs.consensus.explaining.story import Proposal, Story
 from harness.record.explanation import Event, Frame
 from harness.text.lists import joined
 from nemesis.plan import MILLISECOND

@@ -1,8 +1,8 @@
-"""Tells the clients when a node leaves, returns, catches up or takes over. See ``harness/clients/aimed.py``."""
+"""Tells the clients when a node leaves, returns, catches up or takes over. See ``harness/programs/clients/aimed.py``."""
 
 from collections import Counter
 
-from harness.consensus.checkers.skips import LEAST_SKIPPED
+from harness.programs.consensus.checkers.skips import LEAST_SKIPPED
 from harness.record.aimed_reads import Moment
 from harness.record.rows import FaultEvent
 from harness.runs.run import Run

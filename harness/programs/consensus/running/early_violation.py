@@ -6,8 +6,9 @@ comes when the run has cost twice as much. The calls are the same in every repla
 
 from harness.checkers.case import Case
 from harness.checkers.registry import guarded
-from harness.consensus.checkers import agreement, votes
-from harness.consensus.checkers.known_quorums import first_change_of_model_ns
+from harness.programs.consensus.checkers import learned_lines as agreement
+from harness.programs.consensus.checkers import votes
+from harness.programs.consensus.checkers.known_quorums import first_change_of_model_ns
 from harness.record.results import CheckResult
 
 FIRST_CALLS = 2500

@@ -9,19 +9,19 @@ import msgspec
 
 from harness.backends.contract import BlackBoxBackend
 from harness.checkers.case import Case
-from harness.consensus.checkers import acknowledged
-from harness.consensus.checkers.crashed_agents import ALIVE_NOTE
-from harness.consensus.checkers.liveness import TOO_COSTLY_NOTE, Liveness, probing_ns
-from harness.consensus.checkers.printed_record import REDIRECTED_NOTE
-from harness.consensus.checkers.quiet_periods import TCP_NOTE
-from harness.consensus.fault_model import admits_storms, fault_model
-from harness.consensus.missing_declarations import missing_declarations
-from harness.consensus.running.early_violation import EarlyViolation
-from harness.consensus.running.members import Members
-from harness.consensus.system import CATCH_UP, NOTE, PROGRESS, Declaration, load_hook
-from harness.consensus.trial import pace
 from harness.errors import UserError
-from harness.ipc import procfs
+from harness.host import procfs
+from harness.programs.consensus.checkers import acknowledged
+from harness.programs.consensus.checkers.crashed_agents import ALIVE_NOTE
+from harness.programs.consensus.checkers.liveness import TOO_COSTLY_NOTE, Liveness, probing_ns
+from harness.programs.consensus.checkers.printed_record import REDIRECTED_NOTE
+from harness.programs.consensus.checkers.quiet_periods import TCP_NOTE
+from harness.programs.consensus.fault_model import admits_storms, fault_model
+from harness.programs.consensus.missing_declarations import missing_declarations
+from harness.programs.consensus.running.early_violation import EarlyViolation
+from harness.programs.consensus.running.members import Members
+from harness.programs.consensus.system import CATCH_UP, NOTE, PROGRESS, Declaration, load_hook
+from harness.programs.consensus.trial import pace
 from harness.record.rows import FaultEvent, RecordedRun
 from harness.runs import early_end
 from harness.runs.lifecycle import Lifecycle, validate_system

@@ -6,7 +6,7 @@ cluster has acknowledged a write that was sent after the removal had returned, t
 
 from typing import cast
 
-from harness.consensus.checkers.known_quorums import REMOVED_NOTE
+from harness.programs.consensus.checkers.known_quorums import REMOVED_NOTE
 from harness.record.rows import FaultEvent
 from harness.runs.run import Run
 from nemesis.faults import Trait, has_trait

@@ -9,14 +9,14 @@ from collections import Counter
 from typing import cast
 
 from harness.backends.contract import BlackBoxBackend
-from harness.checkers.blackbox.facts import FINISHED_NOTE
-from harness.consensus.checkers.printed_record import record_of
-from harness.consensus.clients.submissions import READY
-from harness.consensus.history import history_of
-from harness.consensus.running.log_watch import FIRST_POLL_NS, PAUSE_NS, LogWatch, validate_steps
-from harness.consensus.running.unaided_wait import UnaidedWait
-from harness.consensus.system import KIND_NAME, defines, load_hook
 from harness.errors import UserError
+from harness.programs.checks.facts import FINISHED_NOTE
+from harness.programs.consensus.checkers.printed_record import record_of
+from harness.programs.consensus.clients.submissions import READY
+from harness.programs.consensus.history import history_of
+from harness.programs.consensus.running.log_watch import FIRST_POLL_NS, PAUSE_NS, LogWatch, validate_steps
+from harness.programs.consensus.running.unaided_wait import UnaidedWait
+from harness.programs.consensus.system import KIND_NAME, defines, load_hook
 from harness.record.rows import Operation, RowWriter
 from harness.runs.forming import Forming
 from harness.runs.lifecycle import Lifecycle

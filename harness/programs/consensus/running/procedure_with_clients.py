@@ -1,13 +1,13 @@
 """The steps of a run for a service that prints its log and has clients: those of any ``System``, and the log's."""
 
-from harness.consensus.fault_model import admits_storms
-from harness.consensus.running.client_moments import ClientMoments
-from harness.consensus.running.log_watch import LogWatch, validate_steps
-from harness.consensus.running.unaided_wait import UnaidedWait
-from harness.consensus.system import PROGRESS, Consensus
 from harness.errors import UserError
+from harness.programs.black_box import BlackBoxProcedure
+from harness.programs.consensus.fault_model import admits_storms
+from harness.programs.consensus.running.client_moments import ClientMoments
+from harness.programs.consensus.running.log_watch import LogWatch, validate_steps
+from harness.programs.consensus.running.unaided_wait import UnaidedWait
+from harness.programs.consensus.system import PROGRESS, Consensus
 from harness.record import aimed_reads
-from harness.runs.black_box import BlackBoxProcedure
 from harness.runs.lifecycle import Lifecycle
 from harness.runs.run import Run
 from harness.systems.loading.from_plan import system_of

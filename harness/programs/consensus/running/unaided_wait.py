@@ -8,16 +8,16 @@ makes up for nothing within the recovery time, it is stuck, whatever it does lat
 from collections.abc import Callable
 from typing import cast
 
-from harness.consensus.checkers.liveness import AIDED_NOTE, STUCK_NOTE, Debt, Liveness
-from harness.consensus.checkers.quiet_periods import PROBES_FOR_EACH_NODE
-from harness.consensus.running.log_watch import PAUSE_NS, LogWatch
-from harness.consensus.system import probe_interval_s
-from harness.consensus.trial import pace
+from harness.programs.consensus.checkers.liveness import AIDED_NOTE, STUCK_NOTE, Debt, Liveness
+from harness.programs.consensus.checkers.quiet_periods import PROBES_FOR_EACH_NODE
+from harness.programs.consensus.running.log_watch import PAUSE_NS, LogWatch
+from harness.programs.consensus.strategy.time_scale import TimeScale
+from harness.programs.consensus.system import probe_interval_s
+from harness.programs.consensus.trial import pace
 from harness.runs.run import Run
 from nemesis.faults.clients import HOLD, ClientHost
 from nemesis.plan import SECOND, Pace
 from nemesis.recovery.deadline import Deadline
-from nemesis.strategies.consensus.time_scale import TimeScale
 
 ENOUGH_DECISIONS = 2
 """A follower may hear of a decision only with the next one."""

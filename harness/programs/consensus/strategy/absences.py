@@ -11,16 +11,16 @@ from enum import Enum, auto
 
 from msgspec.structs import replace
 
+from harness.programs.consensus.strategy.circumstances import IDLE_ABSENCE_NS, Theme, lag_name, lags_to_try
+from harness.programs.consensus.strategy.operator_steps import Episode
+from harness.programs.consensus.strategy.program import can_restart
+from harness.programs.consensus.strategy.run import Run
+from harness.programs.consensus.strategy.stage_faults import Stage, StageFaults, delayed, one_way
+from harness.programs.consensus.strategy.stop_events import DECIDED, nth
 from nemesis.draws import Draw, between, choice, sample
 from nemesis.faults import Fault
 from nemesis.faults.partition import HELD, LOST
 from nemesis.plan import SECOND
-from nemesis.strategies.consensus.circumstances import IDLE_ABSENCE_NS, Theme, lag_name, lags_to_try
-from nemesis.strategies.consensus.operator_steps import Episode
-from nemesis.strategies.consensus.program import can_restart
-from nemesis.strategies.consensus.run import Run
-from nemesis.strategies.consensus.stage_faults import Stage, StageFaults, delayed, one_way
-from nemesis.strategies.consensus.stop_events import DECIDED, nth
 from nemesis.tolerance.fault_model import named_nodes
 from nemesis.triggers.printed_steps import REPLY_AFTER_RETURN, STEP
 

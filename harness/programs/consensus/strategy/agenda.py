@@ -10,11 +10,11 @@ from collections.abc import Iterator, Mapping
 from functools import cache
 from typing import NamedTuple
 
+from harness.programs.consensus.strategy.aims import Aim
+from harness.programs.consensus.strategy.chains import Chain, plain_chains
+from harness.programs.consensus.strategy.program import Printed, Program
+from harness.programs.consensus.strategy.variations import Variation, variations_for
 from nemesis.draws import Draw, choice
-from nemesis.strategies.consensus.aims import Aim
-from nemesis.strategies.consensus.chains import Chain, plain_chains
-from nemesis.strategies.consensus.program import Printed, Program
-from nemesis.strategies.consensus.variations import Variation, variations_for
 from nemesis.strategies.explored import DENSE_FAULTS, Progress, Yield
 
 PLAIN = "plain"

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from nemesis.strategies.consensus.chains import Chain, Point, Restart, Victim, Way
+from harness.programs.consensus.strategy.chains import Chain, Point, Restart, Victim, Way
 
 Aim = Callable[[Chain], bool]
 

@@ -8,14 +8,19 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from nemesis.draws import Draw, between, choice, sample
-from nemesis.faults import Fault
-from nemesis.faults.fault import UNTIL_THE_END
-from nemesis.faults.partition import HELD, LOST
-from nemesis.plan import MILLISECOND
-from nemesis.strategies.consensus.chains import FILE_POINTS, Chain, Company, Ending, Point, Restart, Stop, Victim, Way
-from nemesis.strategies.consensus.program import Program
-from nemesis.strategies.consensus.stage_faults import (
+from harness.programs.consensus.strategy.chains import (
+    FILE_POINTS,
+    Chain,
+    Company,
+    Ending,
+    Point,
+    Restart,
+    Stop,
+    Victim,
+    Way,
+)
+from harness.programs.consensus.strategy.program import Program
+from harness.programs.consensus.strategy.stage_faults import (
     Stage,
     StageFaults,
     delayed,
@@ -23,7 +28,7 @@ from nemesis.strategies.consensus.stage_faults import (
     one_way,
     only_old_connections,
 )
-from nemesis.strategies.consensus.stop_events import (
+from harness.programs.consensus.strategy.stop_events import (
     DECIDED,
     RIVAL_PROMISES,
     crash_at_write,
@@ -32,6 +37,11 @@ from nemesis.strategies.consensus.stop_events import (
     only_acceptors,
     stop_triggers,
 )
+from nemesis.draws import Draw, between, choice, sample
+from nemesis.faults import Fault
+from nemesis.faults.fault import UNTIL_THE_END
+from nemesis.faults.partition import HELD, LOST
+from nemesis.plan import MILLISECOND
 from nemesis.tolerance.fault_model import named_nodes
 from nemesis.triggers import FAULT
 from nemesis.triggers.printed_steps import STEP

@@ -12,7 +12,7 @@ from enum import Enum
 from itertools import pairwise, product
 from typing import NamedTuple
 
-from nemesis.strategies.consensus.program import Printed
+from harness.programs.consensus.strategy.program import Printed
 from nemesis.strategies.explored import BEFORE_ENDING
 
 MAX_STOPS = 4

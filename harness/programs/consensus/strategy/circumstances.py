@@ -11,11 +11,11 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from harness.programs.consensus.strategy.program import Program
+from harness.programs.consensus.strategy.time_scale import TimeScale
 from nemesis.draws import choice, stream
 from nemesis.faults.partition import HELD
 from nemesis.plan import SECOND
-from nemesis.strategies.consensus.program import Program
-from nemesis.strategies.consensus.time_scale import TimeScale
 from nemesis.strategies.explored import DENSE_FAULTS, LAGS, Progress, skips_after
 
 LIGHT = (0.6, 1.0)

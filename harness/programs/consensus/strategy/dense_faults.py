@@ -8,15 +8,15 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from harness.programs.consensus.strategy.late_answers import late_client_messages
+from harness.programs.consensus.strategy.program import Program, can_restart
+from harness.programs.consensus.strategy.stage_faults import Stage, StageFaults, on_links, one_way, with_holes
+from harness.programs.consensus.strategy.stop_events import RENAMED, SENT, crash_at_write, nth
 from nemesis.draws import Draw, between, choice
 from nemesis.faults import Fault, Parameter
 from nemesis.faults.fault import LONGEST_NS
 from nemesis.faults.partition import HELD, LOST
 from nemesis.plan import MILLISECOND
-from nemesis.strategies.consensus.late_answers import late_client_messages
-from nemesis.strategies.consensus.program import Program, can_restart
-from nemesis.strategies.consensus.stage_faults import Stage, StageFaults, on_links, one_way, with_holes
-from nemesis.strategies.consensus.stop_events import RENAMED, SENT, crash_at_write, nth
 from nemesis.strategies.explored import DENSE_FAULTS
 from nemesis.triggers.printed_steps import STEP
 

@@ -11,14 +11,14 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from harness.programs.consensus.strategy.program import Program, can_restart
+from harness.programs.consensus.strategy.stage_faults import StageFaults, delayed, on_links, one_way
+from harness.programs.consensus.strategy.stop_events import DECIDED
 from nemesis.draws import Draw, choice
 from nemesis.faults import Fault, Parameter
 from nemesis.faults.fault import LONGEST_NS
 from nemesis.faults.messages import ALL_CLIENTS
 from nemesis.faults.partition import HELD, LOST
-from nemesis.strategies.consensus.program import Program, can_restart
-from nemesis.strategies.consensus.stage_faults import StageFaults, delayed, on_links, one_way
-from nemesis.strategies.consensus.stop_events import DECIDED
 from nemesis.triggers.printed_steps import STEP
 
 DEPOSED_LEADER = "a deposed leader hears old replies"

@@ -2,13 +2,13 @@
 
 from collections.abc import Iterator, Sequence
 
+from harness.programs.consensus.strategy.dense_faults import dense_faults
+from harness.programs.consensus.strategy.operator_steps import Episode
+from harness.programs.consensus.strategy.recovery_waits import recovery_wait, without_minority
+from harness.programs.consensus.strategy.run import Run
+from harness.programs.consensus.strategy.stop_events import DECIDED
 from nemesis.draws import Draw, stream
 from nemesis.faults.fault import UNTIL_THE_END
-from nemesis.strategies.consensus.dense_faults import dense_faults
-from nemesis.strategies.consensus.operator_steps import Episode
-from nemesis.strategies.consensus.recovery_waits import recovery_wait, without_minority
-from nemesis.strategies.consensus.run import Run
-from nemesis.strategies.consensus.stop_events import DECIDED
 
 WAIT_SHARE = 0.4
 """Of the chains. The next one also tests something if it begins while the nodes still recover."""

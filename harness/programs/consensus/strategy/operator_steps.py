@@ -3,12 +3,12 @@
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from harness.programs.consensus.strategy.circumstances import Links
+from harness.programs.consensus.strategy.run import Run
+from harness.programs.consensus.strategy.stop_events import DECIDED
 from nemesis.draws import Draw, between, choice, stream
 from nemesis.faults import Fault, Trait, has_trait
 from nemesis.faults.verify import VERIFY
-from nemesis.strategies.consensus.circumstances import Links
-from nemesis.strategies.consensus.run import Run
-from nemesis.strategies.consensus.stop_events import DECIDED
 from nemesis.strategies.explored import OPERATOR_STEP
 from nemesis.tolerance.fault_model import named_nodes
 

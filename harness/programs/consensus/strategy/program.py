@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from nemesis.strategies.consensus.time_scale import TimeScale
+from harness.programs.consensus.strategy.time_scale import TimeScale
 from nemesis.tolerance.fault_model import FaultModel
 
 

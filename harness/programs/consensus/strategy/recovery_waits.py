@@ -5,11 +5,11 @@ Such a wait decides nothing. If it reaches its limit, the run only gets no furth
 
 from msgspec.structs import replace
 
+from harness.programs.consensus.strategy.program import Program, can_restart
+from harness.programs.consensus.strategy.stage_faults import StageFaults
+from harness.programs.consensus.strategy.stop_events import CAUGHT_UP, SENT
 from nemesis.draws import Draw, choice
 from nemesis.faults import Fault
-from nemesis.strategies.consensus.program import Program, can_restart
-from nemesis.strategies.consensus.stage_faults import StageFaults
-from nemesis.strategies.consensus.stop_events import CAUGHT_UP, SENT
 from nemesis.strategies.explored import MINORITY_DOWN, WAIT_FOR_LEARNERS
 
 PATIENCES = 2

@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from nemesis.strategies.consensus.aims import Aim
-from nemesis.strategies.consensus.circumstances import Circumstances
-from nemesis.strategies.consensus.program import Program
+from harness.programs.consensus.strategy.aims import Aim
+from harness.programs.consensus.strategy.circumstances import Circumstances
+from harness.programs.consensus.strategy.program import Program
 from nemesis.strategies.explored import Progress
 
 

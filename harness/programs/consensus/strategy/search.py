@@ -4,22 +4,27 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from harness.programs.consensus.strategy import absences
+from harness.programs.consensus.strategy.chain_faults import episode_faults
+from harness.programs.consensus.strategy.circumstances import Links, Theme
+from harness.programs.consensus.strategy.late_answers import (
+    DEPOSED_LEADER,
+    can_depose,
+    deposed_leader,
+    late_client_messages,
+)
+from harness.programs.consensus.strategy.mixture import with_dense_faults
+from harness.programs.consensus.strategy.one_by_one import one_by_one
+from harness.programs.consensus.strategy.operator_steps import Episode, with_operator_steps
+from harness.programs.consensus.strategy.program import can_restart
+from harness.programs.consensus.strategy.run import Run
+from harness.programs.consensus.strategy.sequence import chains_of
+from harness.programs.consensus.strategy.stage_faults import late_messages, on_links
+from harness.programs.consensus.strategy.variations import ALL_RESTART_AFTER_FILE
+from harness.programs.consensus.strategy.within_program import faults_within
 from nemesis.draws import Draw, between, choice, stream
 from nemesis.faults import Fault
 from nemesis.faults.fault import LONGEST_NS
-from nemesis.strategies.consensus import absences
-from nemesis.strategies.consensus.chain_faults import episode_faults
-from nemesis.strategies.consensus.circumstances import Links, Theme
-from nemesis.strategies.consensus.late_answers import DEPOSED_LEADER, can_depose, deposed_leader, late_client_messages
-from nemesis.strategies.consensus.mixture import with_dense_faults
-from nemesis.strategies.consensus.one_by_one import one_by_one
-from nemesis.strategies.consensus.operator_steps import Episode, with_operator_steps
-from nemesis.strategies.consensus.program import can_restart
-from nemesis.strategies.consensus.run import Run
-from nemesis.strategies.consensus.sequence import chains_of
-from nemesis.strategies.consensus.stage_faults import late_messages, on_links
-from nemesis.strategies.consensus.variations import ALL_RESTART_AFTER_FILE
-from nemesis.strategies.consensus.within_program import faults_within
 from nemesis.strategies.explored import HINDERED, LAGS
 from nemesis.tolerance.fault_model import USUAL_KINDS, named_nodes
 

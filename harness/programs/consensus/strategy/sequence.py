@@ -4,12 +4,12 @@ from collections.abc import Iterator
 from itertools import chain as concatenated
 from itertools import islice
 
+from harness.programs.consensus.strategy.agenda import Agenda
+from harness.programs.consensus.strategy.chains import FILE_POINTS, Chain, Ending, Point, Stop, Victim, Way
+from harness.programs.consensus.strategy.circumstances import Links
+from harness.programs.consensus.strategy.program import Program, can_restart
+from harness.programs.consensus.strategy.run import Run
 from nemesis.draws import Draw, choice, sample
-from nemesis.strategies.consensus.agenda import Agenda
-from nemesis.strategies.consensus.chains import FILE_POINTS, Chain, Ending, Point, Stop, Victim, Way
-from nemesis.strategies.consensus.circumstances import Links
-from nemesis.strategies.consensus.program import Program, can_restart
-from nemesis.strategies.consensus.run import Run
 
 UNITS_PER_EPISODE = 6
 LEAST_UNITS_PER_EPISODE = 2

@@ -4,13 +4,13 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from harness.programs.consensus.strategy.program import Program, can_restart
 from nemesis.draws import Draw, choice
 from nemesis.faults import Fault, Parameter
 from nemesis.faults.fault import LONGEST_NS, UNTIL_THE_END
 from nemesis.faults.messages import ALL_CLIENTS, WITHIN
 from nemesis.faults.partition import IN_FLIGHT, LOST
 from nemesis.plan import MILLISECOND
-from nemesis.strategies.consensus.program import Program, can_restart
 from nemesis.tolerance.fault_model import FaultModel, named_nodes
 from nemesis.triggers.printed_steps import STEP
 

@@ -1,8 +1,8 @@
 """The events at which the stops of a chain begin, and at which its last absence ends."""
 
+from harness.programs.consensus.strategy.chains import FILE_POINTS, Chain, Company, Ending, Point, Stop, Victim, Way
+from harness.programs.consensus.strategy.program import Program
 from nemesis.draws import Draw, between, choice
-from nemesis.strategies.consensus.chains import FILE_POINTS, Chain, Company, Ending, Point, Stop, Victim, Way
-from nemesis.strategies.consensus.program import Program
 from nemesis.triggers import ordinal, printed_steps
 from nemesis.triggers.printed_steps import RIVAL, STEP
 

@@ -3,8 +3,7 @@
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
-from nemesis.faults.partition import LOST
-from nemesis.strategies.consensus.chains import (
+from harness.programs.consensus.strategy.chains import (
     FILE_POINTS,
     MAX_STOPS,
     Chain,
@@ -15,7 +14,8 @@ from nemesis.strategies.consensus.chains import (
     Victim,
     Way,
 )
-from nemesis.strategies.consensus.program import Program, can_restart
+from harness.programs.consensus.strategy.program import Program, can_restart
+from nemesis.faults.partition import LOST
 
 Change = Callable[[Chain, int], Chain | None]
 """It varies the stop at a position, and returns None if the variation makes no sense there."""

@@ -5,14 +5,14 @@ Its roles are unknown, and a late message holds up the later ones of its Queue, 
 
 from collections.abc import Iterator
 
+from harness.programs.consensus.strategy.one_by_one import crash_stop_victims, on_agent
+from harness.programs.consensus.strategy.program import Program
+from harness.programs.consensus.strategy.stage_faults import late_messages, on_links
 from nemesis.draws import choice, stream
 from nemesis.faults import Fault
 from nemesis.faults.fault import LONGEST_NS, UNTIL_THE_END
 from nemesis.faults.messages import WITHIN
 from nemesis.plan import MILLISECOND
-from nemesis.strategies.consensus.one_by_one import crash_stop_victims, on_agent
-from nemesis.strategies.consensus.program import Program
-from nemesis.strategies.consensus.stage_faults import late_messages, on_links
 
 FACTORS = (1, 0.5, 1, 4, 0.5, 2, 0.1)
 """Consecutive rounds stretch the unit of time by these."""

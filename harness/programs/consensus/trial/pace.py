@@ -15,23 +15,23 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from harness.checkers.blackbox.facts import FINISHED_NOTE, note
 from harness.checkers.case import Case
 from harness.checkers.recording import InjectedFault, Recording
-from harness.consensus.checkers.crashed_agents import ALIVE_NOTE
-from harness.consensus.checkers.printed_record import ConsensusRecord, record_of
-from harness.consensus.checkers.replaced_files import count_replaced_files
-from harness.consensus.checkers.tested_scope import scope_of
+from harness.programs.checks.facts import FINISHED_NOTE, note
+from harness.programs.consensus.checkers.crashed_agents import ALIVE_NOTE
+from harness.programs.consensus.checkers.printed_record import ConsensusRecord, record_of
+from harness.programs.consensus.checkers.replaced_files import count_replaced_files
+from harness.programs.consensus.checkers.tested_scope import scope_of
+from harness.programs.consensus.strategy.program import can_restart
+from harness.programs.consensus.strategy.stage_faults import PARTITION
+from harness.programs.consensus.strategy.stop_events import DECIDED, REPLY
+from harness.programs.consensus.strategy.time_scale import PATIENT_NS
 from harness.record.scrubbing import WIRE
 from nemesis.faults import Fault
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.faults.messages import WITHIN
 from nemesis.faults.partition import IN_FLIGHT, LOST
 from nemesis.plan import MILLISECOND, SECOND, Pace, Plan
-from nemesis.strategies.consensus.program import can_restart
-from nemesis.strategies.consensus.stage_faults import PARTITION
-from nemesis.strategies.consensus.stop_events import DECIDED, REPLY
-from nemesis.strategies.consensus.time_scale import PATIENT_NS
 from nemesis.targets import majority_size
 from nemesis.tolerance.fault_model import UDP, FaultModel, named_nodes
 from nemesis.triggers import ordinal

@@ -13,17 +13,19 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from harness.backends.registry import BACKENDS
-from harness.checkers.blackbox.facts import FINISHED_NOTE
 from harness.checkers.case import Case
-from harness.consensus.checkers import agreement, validity, votes
-from harness.consensus.checkers.printed_record import quoted, record_of
-from harness.consensus.fault_model import planned_fault_model
-from harness.consensus.planning import with_patience
-from harness.consensus.searches import STRATEGY
-from harness.consensus.system import load_hook
-from harness.consensus.trial.pace import LATENCIES_PER_GAP, SCRIPT_INSTANCES, Observed, measure_pace
-from harness.consensus.trial.unreached_addresses import failed_calls_hint
 from harness.errors import UserError
+from harness.programs.checks.facts import FINISHED_NOTE
+from harness.programs.consensus.checkers import learned_lines as agreement
+from harness.programs.consensus.checkers import validity, votes
+from harness.programs.consensus.checkers.printed_record import quoted, record_of
+from harness.programs.consensus.fault_model import planned_fault_model
+from harness.programs.consensus.planning import with_patience
+from harness.programs.consensus.searches import STRATEGY
+from harness.programs.consensus.strategy.time_scale import TimeScale
+from harness.programs.consensus.system import load_hook
+from harness.programs.consensus.trial.pace import LATENCIES_PER_GAP, SCRIPT_INSTANCES, Observed, measure_pace
+from harness.programs.consensus.trial.unreached_addresses import failed_calls_hint
 from harness.record.log_lines import last_lines, reading_logs_once
 from harness.record.results import Results, Verdict, is_disagreement
 from harness.record.rows import RecordedRun
@@ -37,7 +39,6 @@ from harness.systems.loading.from_plan import named_system, system_of
 from harness.text.times import instant
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Pace, Plan
-from nemesis.strategies.consensus.time_scale import TimeScale
 
 DURATION_NS = SECOND
 SCRIPT_NS = 3 * SECOND

@@ -10,7 +10,7 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import NamedTuple
 
-from harness.backends.lines.java.class_file import (
+from harness.programs.lines.java.class_file import (
     Attribute,
     ClassFile,
     Reader,

@@ -17,11 +17,11 @@ from typing import NamedTuple
 
 import msgspec
 
-from harness.backends.lines.cache import load_cached, store_cached, table_key
-from harness.backends.lines.java.class_file import MALFORMED, ClassFile
-from harness.backends.lines.java.probes import MONITOR, ProbedClass, ProbedMethod, add_probes
-from harness.backends.lines.own_code import OwnCode
-from harness.backends.lines.table import Function, Line, LineTable, Outline
+from harness.programs.lines.cache import load_cached, store_cached, table_key
+from harness.programs.lines.java.class_file import MALFORMED, ClassFile
+from harness.programs.lines.java.probes import MONITOR, ProbedClass, ProbedMethod, add_probes
+from harness.programs.lines.own_code import OwnCode
+from harness.programs.lines.table import Function, Line, LineTable, Outline
 
 CLASS_BYTES_MAX = 16 << 20
 LIBRARIES_MAX = 100

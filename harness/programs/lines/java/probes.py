@@ -13,8 +13,8 @@ from contextlib import suppress
 from itertools import pairwise
 from typing import NamedTuple
 
-from harness.backends.lines.java.bytecode import Code
-from harness.backends.lines.java.class_file import (
+from harness.programs.lines.java.bytecode import Code
+from harness.programs.lines.java.class_file import (
     CLASS,
     INTEGER,
     MALFORMED,

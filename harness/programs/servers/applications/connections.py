@@ -8,16 +8,16 @@ from collections.abc import Iterator
 from functools import lru_cache
 from typing import NamedTuple
 
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.tracee import Thread
-from harness.backends.virtual.network.links import Network
-from harness.backends.virtual.network.tcp import TcpSocket
-from harness.backends.virtual.network.tcp_segments import CLOSED, Segment
-from harness.backends.virtual.requests.protocols import RequestReader
-from harness.backends.virtual.requests.reader import UNREADABLE, Command
-from harness.backends.virtual.requests.subjects import Subjects
-from harness.backends.virtual.requests.tally import Tally
-from harness.backends.virtual.requests.work import Operation, Work, Works
+from harness.programs.servers.applications.protocols import RequestReader
+from harness.programs.servers.applications.reader import UNREADABLE, Command
+from harness.programs.servers.applications.subjects import Subjects
+from harness.programs.servers.applications.tally import Tally
+from harness.programs.servers.applications.work import Operation, Work, Works
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.tracee import Thread
+from harness.programs.virtual.network.links import Network
+from harness.programs.virtual.network.tcp import TcpSocket
+from harness.programs.virtual.network.tcp_segments import CLOSED, Segment
 from harness.record.observations import ServiceRequest
 from nemesis.backend_interface import Evidence
 from nemesis.triggers.request_steps import RequestStep, is_request

@@ -7,8 +7,8 @@ import re
 from collections import deque
 from collections.abc import Iterator
 
-from harness.backends.virtual.requests.reader import Command, Reader
-from harness.backends.virtual.requests.sql import MYSQL, statements_in
+from harness.programs.servers.applications.reader import Command, Reader
+from harness.programs.servers.applications.sql import MYSQL, statements_in
 
 LOGIN = re.compile(rb"..\0\x01(?P<capabilities>.{4}).{5}\0{19}", re.DOTALL)
 """With TLS, the handshake follows after ``TLS_REQUEST_BYTES``."""

@@ -11,9 +11,9 @@ from urllib.parse import urlsplit
 
 import h11
 
-from harness.backends.virtual.requests import mysql, tls
-from harness.backends.virtual.requests.reader import UNREADABLE, Command, Reader
-from harness.backends.virtual.requests.sql import statements_in
+from harness.programs.servers.applications import mysql, tls
+from harness.programs.servers.applications.reader import UNREADABLE, Command, Reader
+from harness.programs.servers.applications.sql import statements_in
 
 MAX_SUBJECT_BYTES = 1000
 _POSTGRES_START = re.compile(rb"\0\0..\0\x03\0.", re.DOTALL)

@@ -2,7 +2,7 @@
 
 import re
 
-from harness.redaction.masking import Mask
+from harness.record.redaction.masking import Mask
 
 VALUE = "?"
 MAX_CHARACTERS = 60

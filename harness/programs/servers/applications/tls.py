@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from harness.backends.virtual.requests.reader import UNREADABLE, Command, Reader
+from harness.programs.servers.applications.reader import UNREADABLE, Command, Reader
 
 HANDSHAKE_STARTS = (b"\x16\x03", b"\x14\x03", b"\x15\x03")
 _CHANGE_CIPHER, _HANDSHAKE, _ENCRYPTED = 0x14, 0x16, 0x17

@@ -12,10 +12,10 @@ import re
 from collections import defaultdict
 from dataclasses import dataclass
 
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.tracee import Thread
-from harness.backends.virtual.network.tcp import TcpSocket
-from harness.backends.virtual.network.tcp_segments import CLOSED
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.tracee import Thread
+from harness.programs.virtual.network.tcp import TcpSocket
+from harness.programs.virtual.network.tcp_segments import CLOSED
 from nemesis.triggers.request_steps import BACKGROUND, FIRST
 
 MAX_POSITION = 12

@@ -9,8 +9,8 @@ from pathlib import Path
 import msgspec
 
 from harness.errors import UserError
-from harness.systems.containers.images.cache import Unpacked, cached, local_image, obtain
-from harness.systems.containers.images.layers import ImageError
+from harness.programs.servers.containers.images.cache import Unpacked, cached, local_image, obtain
+from harness.programs.servers.containers.images.layers import ImageError
 
 
 def image_archive(name: str, digest: str, folder: Path, scratch: Path) -> tuple[Path, str]:

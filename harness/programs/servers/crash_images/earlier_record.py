@@ -8,15 +8,15 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from harness.backends.virtual.crash_images import Situation
-from harness.clients.resuming import EARLIER_HISTORY
+from harness.programs.clients.resuming import EARLIER_HISTORY
+from harness.programs.servers.crash_images.plans import RECENT_CHANGES, Moment
+from harness.programs.virtual.crash_images import Situation
 from harness.record.availability import READS
 from harness.record.log_format import STAMP
 from harness.record.pattern_search import first_match
 from harness.record.printed_text import decoded, searchable
+from harness.record.redaction.masking import PLACEHOLDER
 from harness.record.rows import NO_NODE, FaultEvent, Operation, RecordedRun, RowWriter
-from harness.redaction.masking import PLACEHOLDER
-from harness.runs.crash_images.plans import RECENT_CHANGES, Moment
 from harness.systems.loading import declared
 from harness.text.ansi import without_ansi
 from harness.workloads.catalogue import find_workload

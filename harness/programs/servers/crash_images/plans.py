@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from nemesis.faults import Fault, Trait, has_trait
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan
-from nemesis.strategies.storm.table.situations import FIRST_START
+from nemesis.search_memory.table.situations import FIRST_START
 from nemesis.tolerance.storage_promises import REORDERING_MODES
 from nemesis.triggers import ENDED, FAULT, SERVED, event_of
 from nemesis.triggers.single_call import FILE_WAYS

@@ -11,21 +11,21 @@ from typing import cast
 from msgspec.structs import replace
 
 from harness.backends.registry import BACKENDS
-from harness.checkers.blackbox import assertions, consistency, crashes, eventually, log_agreement, lost_writes, recovery
 from harness.checkers.case import Case
 from harness.checkers.registry import entries, run_all
 from harness.checkers.verdict import check_since
+from harness.programs.black_box import BlackBoxProcedure
+from harness.programs.checks import assertions, consistency, crashes, eventually, log_agreement, lost_writes, recovery
+from harness.programs.servers.crash_images.earlier_record import Record, write_past
+from harness.programs.servers.crash_images.plans import Variant, reseeded_plan
+from harness.programs.servers.crash_images.taking import Found, Image
 from harness.record.log_lines import reading_logs_once
+from harness.record.redaction.masking import Mask
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import RecordedRun, RowWriter
 from harness.record.store import environment, write_environment, write_plan
 from harness.record.unmasked_checks import masked_result
 from harness.record.unmasked_logs import has_unmasked_logs, keeping_unmasked_logs
-from harness.redaction.masking import Mask
-from harness.runs.black_box import BlackBoxProcedure
-from harness.runs.crash_images.earlier_record import Record, write_past
-from harness.runs.crash_images.plans import Variant, reseeded_plan
-from harness.runs.crash_images.taking import Found, Image
 from harness.runs.lifecycle import CLIENTS_START_NS
 from harness.runs.opened_files import with_opened_files
 from harness.runs.run import Run, scrub
@@ -34,7 +34,7 @@ from nemesis.backend_interface import Evidence
 from nemesis.plan import MILLISECOND, Plan
 from nemesis.scheduling.chained_scheduler import ChainedScheduler
 from nemesis.tolerance.damaged_nodes import minority_of
-lazy from harness.backends.virtual.backend import VirtualBackend  # the backend can be imported only on Linux
+lazy from harness.programs.virtual.backend import VirtualBackend  # the backend can be imported only on Linux
 
 CHECKS = [
     *entries((lost_writes, consistency, eventually)),

@@ -12,9 +12,9 @@ from typing import NamedTuple, cast
 import msgspec
 from msgspec.structs import replace
 
-from harness.backends.virtual.crash_images import DiskImage, ImageOrder, Situation
-from harness.runs.crash_images.plans import Moment, Variant
-from harness.runs.crash_images.variants import REORDERING, variants_of
+from harness.programs.servers.crash_images.plans import Moment, Variant
+from harness.programs.servers.crash_images.variants import REORDERING, variants_of
+from harness.programs.virtual.crash_images import DiskImage, ImageOrder, Situation
 from harness.runs.run import STEPPER, Run
 from harness.runs.scheduling import offer_of
 from harness.systems.loading.hooks import has_hook
@@ -22,12 +22,12 @@ from nemesis.faults import Fault, Trait, has_trait
 from nemesis.plan import MILLISECOND
 from nemesis.recovery.removed_nodes import REMOVES_NODE
 from nemesis.recovery.verification import Past
-from nemesis.strategies.storm.table.situations import FIRST_START
+from nemesis.search_memory.table.situations import FIRST_START
 from nemesis.tolerance.damaged_nodes import may_reorder
 from nemesis.triggers import ENDED, FAULT
 from nemesis.triggers.single_call import FILE_WAYS
-lazy from harness.backends.virtual.backend import VirtualBackend  # the backend can be imported only on Linux
-lazy from harness.backends.virtual.nodes import SavedNode
+lazy from harness.programs.virtual.backend import VirtualBackend  # the backend can be imported only on Linux
+lazy from harness.programs.virtual.nodes import SavedNode
 
 LOAD = "load"
 

@@ -6,11 +6,11 @@ from pathlib import Path
 
 from harness.backends.disk_model.copies import VolumeCopy, digest_after_cut
 from harness.backends.memory import memory_directory
-from harness.backends.virtual.crash_images import Situation
-from harness.runs.crash_images.plans import Moment, Variant, plan_for
+from harness.programs.servers.crash_images.plans import Moment, Variant, plan_for
+from harness.programs.virtual.crash_images import Situation
 from nemesis.faults.steps import next_seed
 from nemesis.scheduling.scheduler import fault_stream
-from nemesis.strategies.storm.table.situations import FIRST_START
+from nemesis.search_memory.table.situations import FIRST_START
 from nemesis.tolerance.storage_promises import REORDERING_MODES
 from nemesis.triggers.disk_risks import SEND_UNSYNCED
 from nemesis.triggers.single_call import FILE_WAYS

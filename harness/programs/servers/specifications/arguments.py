@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from harness.errors import UserError
+from harness.programs.servers.specifications.description import Choice, Description, Drawn, Operation, Parameter
+from harness.programs.servers.specifications.examples import Examples, example_name
+from harness.programs.servers.specifications.follow_ups import FollowUps, recent
 from harness.workloads.specified.declarations import Earlier, Key, Unique
-from harness.workloads.specified.description import Choice, Description, Drawn, Operation, Parameter
-from harness.workloads.specified.examples import Examples, example_name
-from harness.workloads.specified.follow_ups import FollowUps, recent
 from harness.workloads.specified.values import as_annotated, encode, error_of
 from nemesis.draws import Draw, choice, weighted
 

@@ -10,9 +10,9 @@ from collections.abc import Iterator
 from decimal import Decimal
 from typing import Any
 
-from harness.workloads.specified.description import Description
-from harness.workloads.specified.dry_run import CALLS_PER_ROUND, ROUNDS, dry_run
-from harness.workloads.specified.examples import Examples
+from harness.programs.servers.specifications.description import Description
+from harness.programs.servers.specifications.dry_run import CALLS_PER_ROUND, ROUNDS, dry_run
+from harness.programs.servers.specifications.examples import Examples
 from harness.workloads.specified.values import INTEGERS, plain
 
 _NUMBER = re.compile(r"-?\d+(\.\d+)?")

@@ -17,7 +17,7 @@ from typing import Any
 import msgspec
 
 from harness.errors import UserError
-from harness.introspection import loads_constant, signature
+from harness.systems.own_code.introspection import loads_constant, signature
 from harness.workloads.specified.declarations import INVARIANT_MARK, OPERATION_MARK, Earlier, Key, Specification, Unique
 from nemesis.suggest import did_you_mean
 

@@ -6,13 +6,13 @@ from inspect import isfunction
 from typing import Any, NamedTuple
 
 from harness.errors import UserError
+from harness.programs.servers.specifications.description import Description, place_of, place_of_class
+from harness.programs.servers.specifications.examples import Examples
+from harness.programs.servers.specifications.execution import execute, plain_result
+from harness.programs.servers.specifications.requests import Requests
 from harness.workloads.equality.states import fingerprint
 from harness.workloads.specified.calls import show_call, show_result
 from harness.workloads.specified.declarations import ANY
-from harness.workloads.specified.description import Description, place_of, place_of_class
-from harness.workloads.specified.examples import Examples
-from harness.workloads.specified.execution import execute, plain_result
-from harness.workloads.specified.requests import Requests
 from harness.workloads.specified.timers import Timer
 from harness.workloads.workload import Request
 from nemesis.draws import Draw, choice, stream

@@ -14,7 +14,7 @@ from types import UnionType
 from typing import Any
 
 from harness.errors import UserError
-from harness.workloads.specified.description import Description, Drawn, Operation, Parameter
+from harness.programs.servers.specifications.description import Description, Drawn, Operation, Parameter
 from harness.workloads.specified.values import encode, init_arguments
 
 Examples = dict[str, list[Any]]
@@ -44,7 +44,7 @@ def examples_for(description: Description, seed: int, stored: Examples | None = 
 def _draw(description: Description, operation_name: str, parameter_name: str, seed: int) -> list[Any]:
     import hypothesis  # slow, and most runs do not need it
 
-    from harness.workloads.specified.typed_examples import strategy_for_type
+    from harness.programs.servers.specifications.typed_examples import strategy_for_type
 
     operation = description.operations[operation_name]
     parameter = next(one for one in operation.parameters if one.name == parameter_name)

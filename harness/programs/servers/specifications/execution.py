@@ -3,9 +3,9 @@
 from typing import Any
 
 from harness.errors import UserError
+from harness.programs.servers.specifications.description import Description, Operation, methods_of, place_of_error
 from harness.workloads.specified.calls import show_call
 from harness.workloads.specified.declarations import CHOOSER, Chooser, Specification
-from harness.workloads.specified.description import Description, Operation, methods_of, place_of_error
 from harness.workloads.specified.values import decode, plain, raised
 
 REFUSED = "Refused"

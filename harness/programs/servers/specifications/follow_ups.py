@@ -9,7 +9,7 @@ from collections import defaultdict
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from harness.workloads.specified.description import Guessed, Operation, Parameter
+from harness.programs.servers.specifications.description import Guessed, Operation, Parameter
 from nemesis.draws import Draw, choice, weighted
 
 Fields = dict[str, int | str]

@@ -8,7 +8,7 @@ stays visible until it is read. Fixed keys cannot retire, and neither can the st
 from dataclasses import dataclass, field
 from typing import Any
 
-from harness.workloads.specified.description import Description
+from harness.programs.servers.specifications.description import Description
 from nemesis.draws import Draw, choice
 
 IN_FLIGHT_MAX = 4

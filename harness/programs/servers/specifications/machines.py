@@ -10,8 +10,7 @@ from collections.abc import Callable
 from typing import Any
 
 from harness.errors import UserError
-from harness.workloads.specified.declarations import Specification
-from harness.workloads.specified.description import (
+from harness.programs.servers.specifications.description import (
     Description,
     Operation,
     assemble,
@@ -20,9 +19,10 @@ from harness.workloads.specified.description import (
     place_of_class,
     read_operation,
 )
-from harness.workloads.specified.execution import Crash
+from harness.programs.servers.specifications.execution import Crash
+from harness.programs.servers.specifications.workload import SpecifiedWorkload
+from harness.workloads.specified.declarations import Specification
 from harness.workloads.specified.values import raised
-from harness.workloads.specified.workload import SpecifiedWorkload
 from harness.workloads.workload import Request
 from paxos_impl import CommandFailed, SetupError, StateMachine
 from paxos_impl.library.annotations import Annotation, hints_of

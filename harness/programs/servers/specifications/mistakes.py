@@ -4,14 +4,27 @@ import json
 from collections.abc import Iterator, Sequence
 
 from harness.errors import UserError
-from harness.workloads.specified.arguments import MISSING, Origin, value_in
+from harness.programs.servers.specifications.arguments import MISSING, Origin, value_in
+from harness.programs.servers.specifications.description import (
+    Description,
+    Operation,
+    Parameter,
+    place_of_class,
+    reference_of,
+)
+from harness.programs.servers.specifications.dry_run import (
+    UNGUARDED,
+    UNPREDICTED,
+    DryCall,
+    Guard,
+    InventingChooser,
+    dry_run,
+)
+from harness.programs.servers.specifications.examples import Examples
+from harness.programs.servers.specifications.execution import Crash, execute, plain_result
+from harness.programs.servers.specifications.repeatability import NoChance, first_difference, watching_state
 from harness.workloads.specified.calls import show_call, show_result
 from harness.workloads.specified.declarations import Earlier
-from harness.workloads.specified.description import Description, Operation, Parameter, place_of_class, reference_of
-from harness.workloads.specified.dry_run import UNGUARDED, UNPREDICTED, DryCall, Guard, InventingChooser, dry_run
-from harness.workloads.specified.examples import Examples
-from harness.workloads.specified.execution import Crash, execute, plain_result
-from harness.workloads.specified.repeatability import NoChance, first_difference, watching_state
 from harness.workloads.specified.values import error_of
 from nemesis.draws import stream
 from nemesis.suggest import did_you_mean

@@ -10,9 +10,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import product
 from typing import Any, NamedTuple
 
-from harness.workloads.specified.arguments import ArgumentChooser, Arguments
+from harness.programs.servers.specifications.arguments import ArgumentChooser, Arguments
+from harness.programs.servers.specifications.description import Choice, Guessed, Operation, Parameter
 from harness.workloads.specified.declarations import Earlier
-from harness.workloads.specified.description import Choice, Guessed, Operation, Parameter
 
 SAMPLED_READS = 200
 

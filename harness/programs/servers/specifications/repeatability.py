@@ -12,9 +12,9 @@ from types import FrameType, ModuleType
 from typing import Any
 
 from harness.errors import UserError
+from harness.programs.servers.specifications.description import Description, methods_of, own_files, shown_path
+from harness.programs.servers.specifications.dry_run import DryCall
 from harness.workloads.equality.states import fingerprint
-from harness.workloads.specified.description import Description, methods_of, own_files, shown_path
-from harness.workloads.specified.dry_run import DryCall
 
 CLOCKS = {
     *(name + unit for name in ("time", "monotonic", "perf_counter", "process_time") for unit in ("", "_ns")),

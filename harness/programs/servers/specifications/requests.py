@@ -4,13 +4,13 @@ from collections.abc import Collection
 from itertools import islice
 from typing import Any
 
-from harness.workloads.specified.arguments import MISSING, ArgumentChooser, Arguments, Origin, value_in
+from harness.programs.servers.specifications.arguments import MISSING, ArgumentChooser, Arguments, Origin, value_in
+from harness.programs.servers.specifications.description import Description, Operation
+from harness.programs.servers.specifications.examples import Examples
+from harness.programs.servers.specifications.keys import KeyChooser
+from harness.programs.servers.specifications.read_plan import Change, ReadPlan, change_of
 from harness.workloads.specified.calls import recorded_name
 from harness.workloads.specified.declarations import Key, Unique
-from harness.workloads.specified.description import Description, Operation
-from harness.workloads.specified.examples import Examples
-from harness.workloads.specified.keys import KeyChooser
-from harness.workloads.specified.read_plan import Change, ReadPlan, change_of
 from harness.workloads.specified.values import error_of
 from harness.workloads.workload import Request
 from nemesis.draws import Draw, weighted

@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from harness.workloads.specified.arguments import MISSING
-from harness.workloads.specified.description import Description
-from harness.workloads.specified.requests import request_for
+from harness.programs.servers.specifications.arguments import MISSING
+from harness.programs.servers.specifications.description import Description
+from harness.programs.servers.specifications.requests import request_for
 from harness.workloads.specified.values import as_annotated, decode, encode, error_of, plain
 from harness.workloads.workload import Request
 from nemesis.plan.client_script import Call, Reference, reference_in

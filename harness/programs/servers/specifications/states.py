@@ -11,7 +11,7 @@ from types import FunctionType
 from typing import Any
 
 from harness.errors import UserError
-from harness.workloads.specified.description import Description, place_of_class
+from harness.programs.servers.specifications.description import Description, place_of_class
 
 _SCALARS = frozenset({type(None), int, str, bytes})
 _NEVER_COPIED = (type, FunctionType, type(threading.Lock()), type(threading.RLock()))

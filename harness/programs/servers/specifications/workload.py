@@ -5,15 +5,15 @@ from decimal import Decimal
 from functools import cache, cached_property, partial
 from typing import Any, ClassVar
 
-from harness.introspection import signature
+from harness.programs.servers.specifications.decimals import number_types, recorded_decimal
+from harness.programs.servers.specifications.description import Description, Operation
+from harness.programs.servers.specifications.dry_run import find_queries
+from harness.programs.servers.specifications.examples import Examples, examples_for
+from harness.programs.servers.specifications.execution import error_name
+from harness.programs.servers.specifications.requests import LIVE_KEYS, Requests, request_for
+from harness.systems.own_code.introspection import signature
 from harness.workloads.answers import UnreadableAnswer
 from harness.workloads.specified.calls import SPECIFICATION_ATTRIBUTE, operation_name, recorded_name
-from harness.workloads.specified.decimals import number_types, recorded_decimal
-from harness.workloads.specified.description import Description, Operation
-from harness.workloads.specified.dry_run import find_queries
-from harness.workloads.specified.examples import Examples, examples_for
-from harness.workloads.specified.execution import error_name
-from harness.workloads.specified.requests import LIVE_KEYS, Requests, request_for
 from harness.workloads.specified.values import decode, plain, raised
 from harness.workloads.workload import Request, ResumableWorkload
 from nemesis.draws import choice

@@ -12,14 +12,14 @@ import math
 from bisect import bisect_left, insort
 from collections.abc import Mapping
 
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.turns import Usage, least_used
 from nemesis.draws import below, weighted
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.kinds import ERRORS
-from nemesis.strategies.storm.memory import LEADING, OTHER, SUBJECT, SUCCESSOR, WITHOUT_FAULTS, Hits, Roles
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.tuning import EVENLY, SOMETIMES
-from nemesis.strategies.storm.turns import Usage, least_used
+from nemesis.search_memory import tuning
+from nemesis.search_memory.kinds import ERRORS
+from nemesis.search_memory.memory import LEADING, OTHER, SUBJECT, SUCCESSOR, WITHOUT_FAULTS, Hits, Roles
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.tuning import EVENLY, SOMETIMES
 from nemesis.targets.aliases import LEADER
 from nemesis.triggers import SAID, ordinal
 from nemesis.triggers.disk_risks import risk_of

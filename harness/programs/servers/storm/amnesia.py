@@ -6,14 +6,14 @@ the follower is left with those that lack it. A partition suits that best, becau
 are under way.
 """
 
+from harness.programs.servers.storm.episode import BACKGROUND, STRUCK, TRIGGER_NODE, Aim, Hit, Opening
+from harness.programs.servers.storm.parameters import Parameters
+from harness.programs.servers.storm.scenario import COMPLETE, scenario
+from harness.programs.servers.storm.script import ISOLATE, Script, group
 from nemesis.draws import between
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.episode import BACKGROUND, STRUCK, TRIGGER_NODE, Aim, Hit, Opening
-from nemesis.strategies.storm.parameters import Parameters
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.scenario import COMPLETE, scenario
-from nemesis.strategies.storm.script import ISOLATE, Script, group
-from nemesis.strategies.storm.tuning import FLASH, SHORT, SHORT_HEAD_START, SMALLEST_CLUSTER
+from nemesis.search_memory import tuning
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.tuning import FLASH, SHORT, SHORT_HEAD_START, SMALLEST_CLUSTER
 from nemesis.targets.aliases import LEADER
 from nemesis.triggers import ordinal
 

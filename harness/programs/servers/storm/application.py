@@ -7,18 +7,18 @@ is a *roll call*. If the worker stays silent, the run injects no more faults.
 
 from collections.abc import Callable, Generator, Iterable
 
+from harness.programs.servers.storm.dependencies import dependency_episodes, restart_of_each
+from harness.programs.servers.storm.episode import Episode
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.scheduled_faults import Steps
+from harness.programs.servers.storm.table import requests
+from harness.programs.servers.storm.table.filler import Move
+from harness.programs.servers.storm.table.request_rows import RequestRows, Watch
+from harness.programs.servers.storm.table.tracker import Visit
 from nemesis.faults import Trait, has_trait
-from nemesis.strategies.storm.dependencies import dependency_episodes, restart_of_each
-from nemesis.strategies.storm.episode import Episode
-from nemesis.strategies.storm.memory import Memory
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.scheduled_faults import Steps
-from nemesis.strategies.storm.table import requests
-from nemesis.strategies.storm.table.cells import REQUESTS, Entry
-from nemesis.strategies.storm.table.counts import Table
-from nemesis.strategies.storm.table.filler import Move
-from nemesis.strategies.storm.table.request_rows import RequestRows, Watch
-from nemesis.strategies.storm.table.tracker import Visit
+from nemesis.search_memory.memory import Memory
+from nemesis.search_memory.table.cells import REQUESTS, Entry
+from nemesis.search_memory.table.counts import Table
 from nemesis.triggers.request_steps import BACKGROUND, RequestHost, RequestSighting, RequestStep, is_request
 from nemesis.triggers.single_call import BRIEF_HOLD, WAYS, Cell
 from nemesis.triggers.sites import matches

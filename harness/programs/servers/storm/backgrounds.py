@@ -10,15 +10,15 @@ the *strike*, waits for its trigger. Durations are random, from the ranges ``FLA
 
 from collections.abc import Callable
 
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.episode import FOLLOW_UP, RELEASED, STRUCK, WHOLE_EPISODE, Opening
-from nemesis.strategies.storm.kinds import ACTION, CRASHES, DEGRADING, ERRORS, INTERLEAVE, OUTAGES
-from nemesis.strategies.storm.parameters import Parameters
-from nemesis.strategies.storm.parts import Part, Trait
-from nemesis.strategies.storm.races import interleaved_threads
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.script import DEAF, EVERY_PEER, ISOLATE, MUTE, Script, group
-from nemesis.strategies.storm.tuning import (
+from harness.programs.servers.storm.episode import FOLLOW_UP, RELEASED, STRUCK, WHOLE_EPISODE, Opening
+from harness.programs.servers.storm.parameters import Parameters
+from harness.programs.servers.storm.races import interleaved_threads
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.script import DEAF, EVERY_PEER, ISOLATE, MUTE, Script, group
+from nemesis.search_memory import tuning
+from nemesis.search_memory.kinds import ACTION, CRASHES, DEGRADING, ERRORS, INTERLEAVE, OUTAGES
+from nemesis.search_memory.parts import Part, Trait
+from nemesis.search_memory.tuning import (
     ANY_LENGTH,
     BEYOND_FAILOVER,
     BRIEF,

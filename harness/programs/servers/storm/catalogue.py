@@ -3,7 +3,7 @@
 Each is a *stimulus*. To add one, declare it with ``@scenario`` in one of the modules below.
 """
 
-from nemesis.strategies.storm import (
+from harness.programs.servers.storm import (
     amnesia,
     comeback,
     dead_connections,
@@ -17,8 +17,8 @@ from nemesis.strategies.storm import (
     requests,
     stimuli,
 )
-from nemesis.strategies.storm.scenario import Stimulus, declared_in
-from nemesis.strategies.storm.scene import Scene
+from harness.programs.servers.storm.scenario import Stimulus, declared_in
+from harness.programs.servers.storm.scene import Scene
 
 STIMULI: dict[str, Stimulus] = declared_in(
     stimuli,

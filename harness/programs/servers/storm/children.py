@@ -6,13 +6,13 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from harness.programs.servers.storm.episode import STRIKE, Episode, Hit
+from harness.programs.servers.storm.knowledge import Knowledge
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.script import Script
 from nemesis.draws import Draw
 from nemesis.faults import Fault
-from nemesis.strategies.storm.episode import STRIKE, Episode, Hit
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.script import Script
-from nemesis.strategies.storm.tuning import MEDIUM
+from nemesis.search_memory.tuning import MEDIUM
 from nemesis.targets.child_processes import ANY, CHILD, Child
 
 _WHOLE_NODE = ""

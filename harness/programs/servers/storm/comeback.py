@@ -17,17 +17,17 @@ paused or killed where that is possible: after a partition or a power cut, they 
 
 from typing import Any
 
+from harness.programs.servers.storm.effects import completion, success_rate
+from harness.programs.servers.storm.episode import TRIGGER_NODE, WHOLE_EPISODE, Opening
+from harness.programs.servers.storm.parameters import Parameters
+from harness.programs.servers.storm.scenario import INTRICATE, scenario
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.script import ISOLATE, MUTE, Length, Script, group
 from nemesis.draws import sample
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.effects import completion, success_rate
-from nemesis.strategies.storm.episode import TRIGGER_NODE, WHOLE_EPISODE, Opening
-from nemesis.strategies.storm.kinds import WITHHOLD
-from nemesis.strategies.storm.parameters import Parameters
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.scenario import INTRICATE, scenario
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.script import ISOLATE, MUTE, Length, Script, group
-from nemesis.strategies.storm.tuning import (
+from nemesis.search_memory import tuning
+from nemesis.search_memory.kinds import WITHHOLD
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.tuning import (
     BEYOND_FAILOVER,
     BRIEF,
     HEAD_START,

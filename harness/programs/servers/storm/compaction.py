@@ -3,11 +3,11 @@
 Only actions whose names suggest a snapshot are considered. One is used once it has created, replaced or removed a file.
 """
 
-from nemesis.strategies.storm.effects import STATE_WORDS
-from nemesis.strategies.storm.kinds import ACTION
-from nemesis.strategies.storm.memory import STEADY, SUBJECT, Roles
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.tuning import EVENLY, LATEST_OCCURRENCE
+from harness.programs.servers.storm.effects import STATE_WORDS
+from harness.programs.servers.storm.scene import Scene
+from nemesis.search_memory.kinds import ACTION
+from nemesis.search_memory.memory import STEADY, SUBJECT, Roles
+from nemesis.search_memory.tuning import EVENLY, LATEST_OCCURRENCE
 from nemesis.triggers.disk_risks import risk_of
 from nemesis.triggers.file_phases import changes_directory
 from nemesis.triggers.sites import FILE

@@ -14,17 +14,17 @@ from typing import Any
 
 from msgspec.structs import replace as replace_fields
 
-from nemesis.strategies.storm.backgrounds import BACKGROUNDS, CONDITIONS, Background
-from nemesis.strategies.storm.episode import BACKGROUND, LOAD, STIMULUS, STRIKE, Aim, Episode
-from nemesis.strategies.storm.follow_ups import FOLLOW_UPS, with_follow_up
-from nemesis.strategies.storm.kinds import ACTION, CRASHES, ERRORS, FAVOURED_KINDS, OUTAGES, STALL
-from nemesis.strategies.storm.memory import EFFECTIVE
-from nemesis.strategies.storm.parts import Part, Trait, class_of
-from nemesis.strategies.storm.scenario import Stimulus
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.script import Script
-from nemesis.strategies.storm.strikes import STRIKES, Strike, strike_at
-from nemesis.strategies.storm.tuning import BRIEF, SOMETIMES
+from harness.programs.servers.storm.backgrounds import BACKGROUNDS, CONDITIONS, Background
+from harness.programs.servers.storm.episode import BACKGROUND, LOAD, STIMULUS, STRIKE, Aim, Episode
+from harness.programs.servers.storm.follow_ups import FOLLOW_UPS, with_follow_up
+from harness.programs.servers.storm.scenario import Stimulus
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.script import Script
+from harness.programs.servers.storm.strikes import STRIKES, Strike, strike_at
+from nemesis.search_memory.kinds import ACTION, CRASHES, ERRORS, FAVOURED_KINDS, OUTAGES, STALL
+from nemesis.search_memory.memory import EFFECTIVE
+from nemesis.search_memory.parts import Part, Trait, class_of
+from nemesis.search_memory.tuning import BRIEF, SOMETIMES
 
 _MAIN_KINDS = (*OUTAGES, *ERRORS, STALL, ACTION, "delay")
 _MINOR_KIND = "minor kind"

@@ -1,13 +1,13 @@
 """A scenario in which connections go silent while both ends stay up, as behind a firewall that has forgotten them."""
 
+from harness.programs.servers.storm.episode import Opening
+from harness.programs.servers.storm.parameters import Parameters
+from harness.programs.servers.storm.scenario import COMPLETE, scenario
+from harness.programs.servers.storm.script import Script
 from nemesis.recovery.verification import DEAD_CONNECTION_NS
-from nemesis.strategies.storm.episode import Opening
-from nemesis.strategies.storm.kinds import WITHHOLD
-from nemesis.strategies.storm.parameters import Parameters
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.scenario import COMPLETE, scenario
-from nemesis.strategies.storm.script import Script
-from nemesis.strategies.storm.tuning import SMALLEST_CLUSTER
+from nemesis.search_memory.kinds import WITHHOLD
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.tuning import SMALLEST_CLUSTER
 from nemesis.targets.aliases import LEADER
 from nemesis.triggers import VERIFIED
 

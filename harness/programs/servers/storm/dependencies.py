@@ -6,11 +6,11 @@ worker would cure it. The exception is a campaign's first run, which begins with
 
 from collections.abc import Iterator
 
+from harness.programs.servers.storm.episode import STIMULUS, Episode
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.script import ISOLATE, Script
 from nemesis.plan import SECOND
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.episode import STIMULUS, Episode
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.script import ISOLATE, Script
+from nemesis.search_memory import tuning
 
 DOWN_NS = SECOND
 RESTARTS_WITH_WORKERS = 5

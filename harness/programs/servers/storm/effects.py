@@ -8,13 +8,13 @@ the effects that never appeared.
 import re
 from collections.abc import Collection, Mapping
 
+from harness.programs.servers.storm.episode import Attempt
+from harness.programs.servers.storm.knowledge import Knowledge
+from harness.programs.servers.storm.ladders import LADDERS, PERIODIC_WORK, STATE_TRANSFER
+from harness.programs.servers.storm.sizes import largest_value, smallest_refused_value
 from harness.text.times import planned_span
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.episode import Attempt
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.ladders import LADDERS, PERIODIC_WORK, STATE_TRANSFER
-from nemesis.strategies.storm.memory import NODE_RESTART, STEADY, SUBJECT, Memory, aftermath
-from nemesis.strategies.storm.sizes import largest_value, smallest_refused_value
+from nemesis.search_memory import tuning
+from nemesis.search_memory.memory import NODE_RESTART, STEADY, SUBJECT, Memory, aftermath
 from nemesis.triggers import SAID
 from nemesis.triggers.file_phases import changes_directory
 from nemesis.triggers.sites import LOG

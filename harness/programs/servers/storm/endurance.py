@@ -7,17 +7,18 @@ range, so that it crosses them wherever they lie.
 import math
 from functools import partial
 
+from harness.programs.servers.storm import sizes
+from harness.programs.servers.storm.episode import FOLLOW_UP, Opening
+from harness.programs.servers.storm.parameters import Parameters
+from harness.programs.servers.storm.scenario import COMPLETE, INTRICATE, scenario
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.script import ISOLATE, Script, group
 from nemesis.faults.fault import LONGEST_NS
 from nemesis.plan import SECOND
-from nemesis.strategies.storm import sizes, tuning
-from nemesis.strategies.storm.episode import FOLLOW_UP, Opening
-from nemesis.strategies.storm.kinds import CRASHES
-from nemesis.strategies.storm.parameters import Parameters
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.scenario import COMPLETE, INTRICATE, scenario
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.script import ISOLATE, Script, group
-from nemesis.strategies.storm.tuning import BRIEF, EVENLY, FLASH, LEASE, PAIR, SMALLEST_CLUSTER, USUALLY, VERY_HIGH_COST
+from nemesis.search_memory import tuning
+from nemesis.search_memory.kinds import CRASHES
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.tuning import BRIEF, EVENLY, FLASH, LEASE, PAIR, SMALLEST_CLUSTER, USUALLY, VERY_HIGH_COST
 from nemesis.targets.aliases import LEADER
 from nemesis.tolerance.damaged_nodes import minority_of
 from nemesis.triggers import SERVED

@@ -9,8 +9,9 @@ from collections.abc import Collection
 
 from msgspec.structs import replace
 
-from nemesis.strategies.storm.episode import Episode, site_of
-from nemesis.strategies.storm.kinds import (
+from harness.programs.servers.storm.episode import Episode, site_of
+from harness.programs.servers.storm.offer import Offer
+from nemesis.search_memory.kinds import (
     ACTION,
     CLIENT_RESET,
     CRASHES,
@@ -21,8 +22,7 @@ from nemesis.strategies.storm.kinds import (
     WIPE,
     WITHHOLD,
 )
-from nemesis.strategies.storm.memory import Memory
-from nemesis.strategies.storm.offer import Offer
+from nemesis.search_memory.memory import Memory
 
 LARGE_VALUES = "large values"
 FORMING_FAULTS = "faults while the cluster forms"

@@ -6,13 +6,13 @@ from typing import Protocol, runtime_checkable
 
 from msgspec.structs import replace
 
+from harness.programs.servers.storm.knowledge import Knowledge
 from nemesis.backend_interface import FaultHost
 from nemesis.plan import SECOND, Plan
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.memory import Memory
-from nemesis.strategies.storm.table.cells import entries
-from nemesis.strategies.storm.table.first_pass import due_kills
+from nemesis.search_memory import tuning
+from nemesis.search_memory.memory import Memory
+from nemesis.search_memory.table.cells import entries
+from nemesis.search_memory.table.first_pass import due_kills
 
 LONGEST_REST_NS = 60 * SECOND
 

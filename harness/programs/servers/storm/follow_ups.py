@@ -16,8 +16,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from nemesis.strategies.storm import aiming
-from nemesis.strategies.storm.episode import (
+from harness.programs.servers.storm import aiming
+from harness.programs.servers.storm.episode import (
     FOLLOW_UP,
     LATE_STRIKE,
     STRUCK_NODE,
@@ -26,12 +26,12 @@ from nemesis.strategies.storm.episode import (
     Hit,
     peer_aliases,
 )
-from nemesis.strategies.storm.kinds import CRASHES, ERRORS, OUTAGES, STALL, WITHHOLD
-from nemesis.strategies.storm.memory import SUBJECT, aftermath
-from nemesis.strategies.storm.parts import Part, Trait, class_of
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.script import Script, group
-from nemesis.strategies.storm.tuning import (
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.script import Script, group
+from nemesis.search_memory.kinds import CRASHES, ERRORS, OUTAGES, STALL, WITHHOLD
+from nemesis.search_memory.memory import SUBJECT, aftermath
+from nemesis.search_memory.parts import Part, Trait, class_of
+from nemesis.search_memory.tuning import (
     BRIEF,
     EVENLY,
     FLASH,

@@ -6,12 +6,12 @@ Nth message, which needs no learning: a new cluster sends little else. Modelled 
 
 from collections.abc import Collection, Sequence
 
+from harness.programs.servers.storm.offer import Offer
+from harness.programs.servers.storm.script import ISOLATE
 from nemesis.draws import between, sample
 from nemesis.faults import Fault
-from nemesis.strategies.storm.dice import Dice
-from nemesis.strategies.storm.offer import Offer
-from nemesis.strategies.storm.script import ISOLATE
-from nemesis.strategies.storm.tuning import BEYOND_FAILOVER, EVENLY, FLASH, SOMETIMES
+from nemesis.search_memory.dice import Dice
+from nemesis.search_memory.tuning import BEYOND_FAILOVER, EVENLY, FLASH, SOMETIMES
 from nemesis.triggers import ordinal
 
 FORMING = "forming cluster"

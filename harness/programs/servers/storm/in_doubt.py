@@ -3,11 +3,11 @@
 A node may then report a failure for a write that takes effect, or send it again although it has taken effect.
 """
 
-from nemesis.strategies.storm.episode import Opening
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.scenario import COMPLETE, scenario
-from nemesis.strategies.storm.script import DEAF, MUTE, Script, group
-from nemesis.strategies.storm.tuning import IN_FLIGHT_NS, PAIR, SHORT, SMALLEST_CLUSTER, WAITING_READS
+from harness.programs.servers.storm.episode import Opening
+from harness.programs.servers.storm.scenario import COMPLETE, scenario
+from harness.programs.servers.storm.script import DEAF, MUTE, Script, group
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.tuning import IN_FLIGHT_NS, PAIR, SHORT, SMALLEST_CLUSTER, WAITING_READS
 from nemesis.targets.aliases import LEADER
 
 LOSSES = ("kill", "partition", "pause", "power")

@@ -7,24 +7,24 @@ Such an action takes milliseconds, so a fault rarely meets it by chance. Each sc
 * ``overtaken_action`` holds the action halfway, until a snapshot from the leader has replaced the node's state.
 """
 
-from nemesis.faults import Fault
-from nemesis.plan import SECOND
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.compaction import (
+from harness.programs.servers.storm.compaction import (
     action_steps,
     compacting_action,
     interruptible_actions,
     rewriting_actions,
 )
-from nemesis.strategies.storm.effects import STATE_WORDS
-from nemesis.strategies.storm.episode import FOLLOW_UP, TRIGGER_NODE, Opening
-from nemesis.strategies.storm.kinds import ACTION, STALL
-from nemesis.strategies.storm.memory import SURGE
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.scenario import COMPLETE, scenario
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.script import ISOLATE, Script, group
-from nemesis.strategies.storm.tuning import FLASH, LOW_COST, SMALLEST_CLUSTER
+from harness.programs.servers.storm.effects import STATE_WORDS
+from harness.programs.servers.storm.episode import FOLLOW_UP, TRIGGER_NODE, Opening
+from harness.programs.servers.storm.scenario import COMPLETE, scenario
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.script import ISOLATE, Script, group
+from nemesis.faults import Fault
+from nemesis.plan import SECOND
+from nemesis.search_memory import tuning
+from nemesis.search_memory.kinds import ACTION, STALL
+from nemesis.search_memory.memory import SURGE
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.tuning import FLASH, LOW_COST, SMALLEST_CLUSTER
 from nemesis.targets.aliases import LEADER
 from nemesis.triggers import SAID, ordinal
 

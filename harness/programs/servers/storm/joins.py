@@ -7,19 +7,19 @@ from dataclasses import replace
 
 from msgspec.structs import replace as replace_fields
 
+from harness.programs.servers.storm.compaction import compacting_action
+from harness.programs.servers.storm.endurance import tolerated_outages
+from harness.programs.servers.storm.episode import AIMED, STRIKE, TRIGGER_NODE, Episode, Hit, Opening
+from harness.programs.servers.storm.scenario import COMPLETE, scenario
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.script import Script
 from nemesis.draws import between
 from nemesis.plan import MILLISECOND
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.compaction import compacting_action
-from nemesis.strategies.storm.endurance import tolerated_outages
-from nemesis.strategies.storm.episode import AIMED, STRIKE, TRIGGER_NODE, Episode, Hit, Opening
-from nemesis.strategies.storm.kinds import WIPE
-from nemesis.strategies.storm.memory import JOIN, NODE_RESTART, SUBJECT
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.scenario import COMPLETE, scenario
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.script import Script
-from nemesis.strategies.storm.tuning import EVENLY, FLASH
+from nemesis.search_memory import tuning
+from nemesis.search_memory.kinds import WIPE
+from nemesis.search_memory.memory import JOIN, NODE_RESTART, SUBJECT
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.tuning import EVENLY, FLASH
 from nemesis.targets.aliases import LEADER
 from nemesis.triggers.disk_risks import risk_of
 from nemesis.triggers.sites import CODE

@@ -8,12 +8,12 @@ import re
 from collections.abc import Callable, Collection, Iterable, Mapping
 from itertools import chain
 
+from harness.programs.servers.storm.offer import Offer
+from harness.programs.servers.storm.turns import Usage, least_used
 from nemesis.draws import Draw
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.kinds import ACTION
-from nemesis.strategies.storm.memory import NODE_RESTART, SUBJECT, SURGE, WITHOUT_FAULTS, Memory, Roles, Tally
-from nemesis.strategies.storm.offer import Offer
-from nemesis.strategies.storm.turns import Usage, least_used
+from nemesis.search_memory import tuning
+from nemesis.search_memory.kinds import ACTION
+from nemesis.search_memory.memory import NODE_RESTART, SUBJECT, SURGE, WITHOUT_FAULTS, Memory, Roles, Tally
 from nemesis.triggers.sites import CODE, FILE
 
 _CAMPAIGN = re.compile(r"candida|campaign|vot(e|ing)|(start|begin).*election", re.IGNORECASE)

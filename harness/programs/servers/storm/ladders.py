@@ -7,11 +7,11 @@ the lowest rung that usually has it. The attempts are counts in the campaign's m
 
 from dataclasses import dataclass
 
+from harness.programs.servers.storm.episode import Attempt
+from harness.programs.servers.storm.knowledge import Knowledge
 from nemesis.plan import SECOND
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.dice import Dice
-from nemesis.strategies.storm.episode import Attempt
-from nemesis.strategies.storm.knowledge import Knowledge
+from nemesis.search_memory import tuning
+from nemesis.search_memory.dice import Dice
 
 
 @dataclass(frozen=True)

@@ -6,13 +6,13 @@ such as the synced length or the list of members.
 
 from typing import Any
 
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.episode import FOLLOW_UP, TRIGGER_NODE, Opening
-from nemesis.strategies.storm.follow_ups import depend_on_its_disk
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.scenario import COMPLETE, scenario
-from nemesis.strategies.storm.script import ISOLATE, Script, group
-from nemesis.strategies.storm.tuning import FLASH, SHORT, SMALLEST_CLUSTER, USUALLY
+from harness.programs.servers.storm.episode import FOLLOW_UP, TRIGGER_NODE, Opening
+from harness.programs.servers.storm.follow_ups import depend_on_its_disk
+from harness.programs.servers.storm.scenario import COMPLETE, scenario
+from harness.programs.servers.storm.script import ISOLATE, Script, group
+from nemesis.search_memory import tuning
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.tuning import FLASH, SHORT, SMALLEST_CLUSTER, USUALLY
 from nemesis.targets.aliases import LEADER
 from nemesis.triggers import ENDED, FAULT, SERVED
 

@@ -3,14 +3,14 @@
 For example, a follower restarts after a peer was removed, with a command line that still lists that peer.
 """
 
-from nemesis.strategies.storm.compaction import compacting_action
-from nemesis.strategies.storm.episode import FOLLOW_UP, Opening
-from nemesis.strategies.storm.kinds import ACTION
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.scenario import COMPLETE, scenario
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.script import Script, group
-from nemesis.strategies.storm.tuning import FLASH, SMALLEST_CLUSTER
+from harness.programs.servers.storm.compaction import compacting_action
+from harness.programs.servers.storm.episode import FOLLOW_UP, Opening
+from harness.programs.servers.storm.scenario import COMPLETE, scenario
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.script import Script, group
+from nemesis.search_memory.kinds import ACTION
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.tuning import FLASH, SMALLEST_CLUSTER
 
 
 @scenario(

@@ -4,13 +4,13 @@ A failed sync on one node usually does no visible harm, because its peers have t
 those writes, and must then get them from that node alone.
 """
 
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.episode import Opening
-from nemesis.strategies.storm.kinds import CRASHES, ERRORS
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.scenario import INTRICATE, scenario
-from nemesis.strategies.storm.script import Script, group
-from nemesis.strategies.storm.tuning import FLASH, MEDIUM, SHORT, SMALLEST_CLUSTER, USUALLY
+from harness.programs.servers.storm.episode import Opening
+from harness.programs.servers.storm.scenario import INTRICATE, scenario
+from harness.programs.servers.storm.script import Script, group
+from nemesis.search_memory import tuning
+from nemesis.search_memory.kinds import CRASHES, ERRORS
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.tuning import FLASH, MEDIUM, SHORT, SMALLEST_CLUSTER, USUALLY
 from nemesis.targets.aliases import LEADER
 
 _HARDEST_FIRST = ("sync_error", "disk_full", "io_error")

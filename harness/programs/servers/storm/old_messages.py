@@ -10,16 +10,17 @@ messages. It is a *strike* (``strikes.py``), so the episode's follow-up treats t
 from collections.abc import Sequence
 from typing import Any
 
+from harness.programs.servers.storm import aiming
+from harness.programs.servers.storm.effects import transfer_announcements
+from harness.programs.servers.storm.episode import BACKGROUND, RELEASED, STRUCK, Aim, Hit
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.script import ISOLATE, Script, group
 from nemesis.faults.fault import LONGEST_NS
-from nemesis.strategies.storm import aiming, tuning
-from nemesis.strategies.storm.effects import transfer_announcements
-from nemesis.strategies.storm.episode import BACKGROUND, RELEASED, STRUCK, Aim, Hit
-from nemesis.strategies.storm.kinds import WITHHOLD
-from nemesis.strategies.storm.memory import aftermath
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.script import ISOLATE, Script, group
-from nemesis.strategies.storm.tuning import (
+from nemesis.search_memory import tuning
+from nemesis.search_memory.kinds import WITHHOLD
+from nemesis.search_memory.memory import aftermath
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.tuning import (
     BEYOND_FAILOVER,
     BRIEF,
     EVENLY,

@@ -3,11 +3,11 @@
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
+from harness.programs.servers.storm.knowledge import Knowledge
+from harness.programs.servers.storm.offer import Offer
 from nemesis.draws import Draw, choice
 from nemesis.faults.clients import DONE, RUNNING
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.offer import Offer
-from nemesis.strategies.storm.tuning import (
+from nemesis.search_memory.tuning import (
     EPISODES_BEFORE_SMALL_CLUSTERS,
     MOST_FAILED_TRIES,
     MOST_REPAIRS,

@@ -4,10 +4,10 @@ import math
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.episode import Episode
-from nemesis.strategies.storm.memory import FRESH, Discovery, EpisodeRecord, Memory, Tally, Totals
-from nemesis.strategies.storm.scene import Scene
+from harness.programs.servers.storm.episode import Episode
+from harness.programs.servers.storm.scene import Scene
+from nemesis.search_memory import tuning
+from nemesis.search_memory.memory import FRESH, Discovery, EpisodeRecord, Memory, Tally, Totals
 from nemesis.triggers.sites import CODE
 
 

@@ -2,13 +2,13 @@
 
 from collections.abc import Callable
 
+from harness.programs.servers.storm.offer import Offer
 from nemesis.draws import weighted
 from nemesis.faults import KINDS, Parameter
 from nemesis.faults.messages import WITHIN
 from nemesis.plan import SECOND
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.dice import Dice
-from nemesis.strategies.storm.offer import Offer
+from nemesis.search_memory import tuning
+from nemesis.search_memory.dice import Dice
 
 Parameters = dict[str, Parameter]
 _WAYS = ("both", "in", "out")

@@ -8,11 +8,8 @@ so that later episodes can aim at them.
 
 from collections.abc import Callable, Iterable, Sequence
 
-from nemesis.faults import Fault
-from nemesis.scheduling.chained_scheduler import GRID_NS, REPORT_DELAY_NS, successes
-from nemesis.scheduling.growing_plan_scheduler import GrowingPlanScheduler
-from nemesis.strategies.storm import effects
-from nemesis.strategies.storm.episode import (
+from harness.programs.servers.storm import effects
+from harness.programs.servers.storm.episode import (
     AIMED,
     BACKGROUND,
     FOLLOW_UP,
@@ -25,18 +22,21 @@ from nemesis.strategies.storm.episode import (
     peer_aliases,
     site_of,
 )
-from nemesis.strategies.storm.fitting import Throughput, note_load
-from nemesis.strategies.storm.follow_ups import depend_on_its_disk
-from nemesis.strategies.storm.kinds import ACTION, CRASHES, OUTAGES, STALL
-from nemesis.strategies.storm.ladders import LADDERS
-from nemesis.strategies.storm.memory import LEADING, STALL_AND_CRASH, SUBJECT, SUCCESSOR, TRANSFER, Memory, aftermath
-from nemesis.strategies.storm.outcome import Outcome, learn, record_of
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.scheduled_faults import ScheduledFaults, Steps
-from nemesis.strategies.storm.script import Script, group
-from nemesis.strategies.storm.survey import NO_CONTEXT, Survey
-from nemesis.strategies.storm.tuning import EVENLY, FLASH, SMALLEST_CLUSTER
+from harness.programs.servers.storm.fitting import Throughput, note_load
+from harness.programs.servers.storm.follow_ups import depend_on_its_disk
+from harness.programs.servers.storm.ladders import LADDERS
+from harness.programs.servers.storm.outcome import Outcome, learn, record_of
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.scheduled_faults import ScheduledFaults, Steps
+from harness.programs.servers.storm.script import Script, group
+from harness.programs.servers.storm.survey import NO_CONTEXT, Survey
+from nemesis.faults import Fault
+from nemesis.scheduling.chained_scheduler import GRID_NS, REPORT_DELAY_NS, successes
+from nemesis.scheduling.growing_plan_scheduler import GrowingPlanScheduler
+from nemesis.search_memory.kinds import ACTION, CRASHES, OUTAGES, STALL
+from nemesis.search_memory.memory import LEADING, STALL_AND_CRASH, SUBJECT, SUCCESSOR, TRANSFER, Memory, aftermath
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.tuning import EVENLY, FLASH, SMALLEST_CLUSTER
 from nemesis.targets.aliases import LEADER, bind_aliases
 from nemesis.triggers import SERVED, event_of
 from nemesis.triggers.sites import CODE, step_of

@@ -7,15 +7,15 @@ one before may have changed the members and the leader.
 
 from collections.abc import Sequence
 
-from nemesis.strategies.storm.compaction import compacting_action
-from nemesis.strategies.storm.episode import FOLLOW_UP, STIMULUS, Episode
-from nemesis.strategies.storm.kinds import ACTION
-from nemesis.strategies.storm.offer import Offer
-from nemesis.strategies.storm.parameters import Parameters
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.script import ISOLATE, Script, group
-from nemesis.strategies.storm.tuning import EVENLY, FIRST_EPISODES, FLASH, LONG_HEAD_START, SOMETIMES
+from harness.programs.servers.storm.compaction import compacting_action
+from harness.programs.servers.storm.episode import FOLLOW_UP, STIMULUS, Episode
+from harness.programs.servers.storm.offer import Offer
+from harness.programs.servers.storm.parameters import Parameters
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.script import ISOLATE, Script, group
+from nemesis.search_memory.kinds import ACTION
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.tuning import EVENLY, FIRST_EPISODES, FLASH, LONG_HEAD_START, SOMETIMES
 from nemesis.targets.aliases import LEADER
 
 PROMOTION = "promotion"

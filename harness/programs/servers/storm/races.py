@@ -7,15 +7,15 @@ turn.
 
 from collections.abc import Sequence
 
+from harness.programs.servers.storm.episode import BACKGROUND, WHOLE_EPISODE, Aim, Hit, Opening
+from harness.programs.servers.storm.knowledge import Knowledge
+from harness.programs.servers.storm.parameters import Parameters
+from harness.programs.servers.storm.script import Script
 from nemesis.draws import sample
 from nemesis.faults.interleave import WATCHING
-from nemesis.strategies.storm.episode import BACKGROUND, WHOLE_EPISODE, Aim, Hit, Opening
-from nemesis.strategies.storm.kinds import INTERLEAVE
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.memory import BASELINE, EFFECTIVE, LINES_KNOWN, Memory
-from nemesis.strategies.storm.parameters import Parameters
-from nemesis.strategies.storm.script import Script
-from nemesis.strategies.storm.tuning import BRIEF, EVENLY, LONG, SHORT
+from nemesis.search_memory.kinds import INTERLEAVE
+from nemesis.search_memory.memory import BASELINE, EFFECTIVE, LINES_KNOWN, Memory
+from nemesis.search_memory.tuning import BRIEF, EVENLY, LONG, SHORT
 from nemesis.triggers.sites import CODE
 
 SHARES = (0.3, 1.0)

@@ -3,15 +3,15 @@
 Unlike the write of a register, such an operation does harm if it runs twice, or if another one comes between its steps.
 """
 
+from harness.programs.servers.storm.episode import Opening
+from harness.programs.servers.storm.races import interleaved_threads
+from harness.programs.servers.storm.scenario import COMPLETE, scenario
+from harness.programs.servers.storm.script import Script, group
 from nemesis.faults.interleave import WAKE
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.episode import Opening
-from nemesis.strategies.storm.kinds import CLIENT_RESET, INTERLEAVE
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.races import interleaved_threads
-from nemesis.strategies.storm.scenario import COMPLETE, scenario
-from nemesis.strategies.storm.script import Script, group
-from nemesis.strategies.storm.tuning import EVENLY, FLASH, LOW_COST, USUALLY
+from nemesis.search_memory import tuning
+from nemesis.search_memory.kinds import CLIENT_RESET, INTERLEAVE
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.tuning import EVENLY, FLASH, LOW_COST, USUALLY
 
 
 @scenario("lost replies", favoured=True, needs=(CLIENT_RESET,), cost=LOW_COST, traits=COMPLETE)

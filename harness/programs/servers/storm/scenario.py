@@ -8,12 +8,12 @@ from dataclasses import dataclass
 from types import ModuleType
 from typing import Any
 
-from nemesis.strategies.storm.episode import Episode, Opening
-from nemesis.strategies.storm.ladders import Ladder
-from nemesis.strategies.storm.parts import Part, Trait
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.script import Script
-from nemesis.strategies.storm.tuning import USUAL_COST
+from harness.programs.servers.storm.episode import Episode, Opening
+from harness.programs.servers.storm.ladders import Ladder
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.script import Script
+from nemesis.search_memory.parts import Part, Trait
+from nemesis.search_memory.tuning import USUAL_COST
 
 INTRICATE: tuple[Trait, ...] = (Trait.INTRICATE, Trait.MINORITY_DOWN)
 COMPLETE: tuple[Trait, ...] = (Trait.SELF_CONTAINED, *INTRICATE)

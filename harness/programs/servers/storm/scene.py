@@ -7,17 +7,17 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
+from harness.programs.servers.storm.episode import Episode
+from harness.programs.servers.storm.features import features_in
+from harness.programs.servers.storm.knowledge import Knowledge
+from harness.programs.servers.storm.offer import Offer
+from harness.programs.servers.storm.turns import share
 from nemesis.draws import weighted
-from nemesis.strategies.storm.dice import Dice
-from nemesis.strategies.storm.episode import Episode
-from nemesis.strategies.storm.features import features_in
-from nemesis.strategies.storm.kinds import ACTION, CRASHES, FAVOURED_KINDS
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.memory import LINES_KNOWN
-from nemesis.strategies.storm.offer import Offer
-from nemesis.strategies.storm.parts import Part
-from nemesis.strategies.storm.tuning import SMALLEST_CLUSTER, SOMETIMES
-from nemesis.strategies.storm.turns import share
+from nemesis.search_memory.dice import Dice
+from nemesis.search_memory.kinds import ACTION, CRASHES, FAVOURED_KINDS
+from nemesis.search_memory.memory import LINES_KNOWN
+from nemesis.search_memory.parts import Part
+from nemesis.search_memory.tuning import SMALLEST_CLUSTER, SOMETIMES
 from nemesis.targets.aliases import LEADER, follower_aliases
 from nemesis.triggers import FAILOVER
 

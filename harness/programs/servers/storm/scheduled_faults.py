@@ -6,10 +6,10 @@ is a ``verify``.
 
 from collections.abc import Callable, Iterator, Sequence
 
+from harness.programs.servers.storm.episode import AIMED, LATE_STRIKE
 from nemesis.faults import Fault
 from nemesis.faults.verify import VERIFY
 from nemesis.scheduling.growing_plan_scheduler import SOON_NS, GrowingPlanScheduler
-from nemesis.strategies.storm.episode import AIMED, LATE_STRIKE
 
 INTERRUPTIBLE_VERIFICATIONS = 8
 """More than one, because the recovery from one late strike may lead to the site of another."""

@@ -15,6 +15,46 @@ from typing import cast
 
 from msgspec.structs import replace
 
+from harness.programs.servers.storm.application import ApplicationSearch, Outcome, cells_per_run
+from harness.programs.servers.storm.children import aim_at_child, child_episode
+from harness.programs.servers.storm.composer import compose, single
+from harness.programs.servers.storm.effects import NEW_LEADER, PROMOTED, REPLACED, is_hopeless
+from harness.programs.servers.storm.episode import STIMULUS, STRIKE, Episode
+from harness.programs.servers.storm.features import avoided_features, kinds_of, offer_without
+from harness.programs.servers.storm.fitting import (
+    Throughput,
+    calls_of,
+    note_load,
+    note_saturation,
+    rest_ns,
+    starts_slowly,
+)
+from harness.programs.servers.storm.forming import forming_faults
+from harness.programs.servers.storm.knowledge import Knowledge
+from harness.programs.servers.storm.offer import Offer
+from harness.programs.servers.storm.operator_actions import Operator
+from harness.programs.servers.storm.player import OUTAGE_NS, Player
+from harness.programs.servers.storm.promotion import (
+    among_former_members,
+    changed_members,
+    is_promotion_due,
+    is_return_due,
+    promotion,
+    recovery,
+)
+from harness.programs.servers.storm.races import note_held
+from harness.programs.servers.storm.scene import Cluster, Scene
+from harness.programs.servers.storm.scheduled_faults import Steps
+from harness.programs.servers.storm.script import ISOLATE, Script
+from harness.programs.servers.storm.selection import next_episode, with_system_traits
+from harness.programs.servers.storm.sizes import note_trial
+from harness.programs.servers.storm.stimuli import action_stimulus
+from harness.programs.servers.storm.survey import Survey
+from harness.programs.servers.storm.table.filler import PAIRS, Filler, Move, allowed_ways, close_cells_with_causes
+from harness.programs.servers.storm.table.order import SCENARIOS, charge, spent
+from harness.programs.servers.storm.table.read_back import can_read_and_cut, read_back, reads_back
+from harness.programs.servers.storm.table.routes import SLOW, SURVIVES_POWER_CUT
+from harness.programs.servers.storm.table.tracker import Tracker, Visit
 from nemesis.backend_interface import Evidence, FaultHost
 from nemesis.draws import sample, stream
 from nemesis.faults import KINDS, Fault
@@ -27,17 +67,9 @@ from nemesis.recovery.verification import PASSED, TIMED_OUT
 from nemesis.scheduling.chained_scheduler import GRID_NS, LeaderHost
 from nemesis.scheduling.growing_plan_scheduler import GrowingPlanScheduler
 from nemesis.scheduling.scheduler import Record
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.application import ApplicationSearch, Outcome, cells_per_run
-from nemesis.strategies.storm.children import aim_at_child, child_episode
-from nemesis.strategies.storm.composer import compose, single
-from nemesis.strategies.storm.dice import Dice
-from nemesis.strategies.storm.effects import NEW_LEADER, PROMOTED, REPLACED, is_hopeless
-from nemesis.strategies.storm.episode import STIMULUS, STRIKE, Episode
-from nemesis.strategies.storm.features import avoided_features, kinds_of, offer_without
-from nemesis.strategies.storm.fitting import Throughput, calls_of, note_load, note_saturation, rest_ns, starts_slowly
-from nemesis.strategies.storm.forming import forming_faults
-from nemesis.strategies.storm.kinds import (
+from nemesis.search_memory import tuning
+from nemesis.search_memory.dice import Dice
+from nemesis.search_memory.kinds import (
     ACTION,
     CLIENT_RESET,
     CRASHES,
@@ -48,36 +80,11 @@ from nemesis.strategies.storm.kinds import (
     OUTAGES,
     WIPE,
 )
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.memory import EFFECTIVE, ELECTION, LEADING, SHORTENED, STEADY, TRANSFER, Memory, Tally
-from nemesis.strategies.storm.offer import Offer
-from nemesis.strategies.storm.operator_actions import Operator
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.player import OUTAGE_NS, Player
-from nemesis.strategies.storm.promotion import (
-    among_former_members,
-    changed_members,
-    is_promotion_due,
-    is_return_due,
-    promotion,
-    recovery,
-)
-from nemesis.strategies.storm.races import note_held
-from nemesis.strategies.storm.scene import Cluster, Scene
-from nemesis.strategies.storm.scheduled_faults import Steps
-from nemesis.strategies.storm.script import ISOLATE, Script
-from nemesis.strategies.storm.selection import next_episode, with_system_traits
-from nemesis.strategies.storm.sizes import note_trial
-from nemesis.strategies.storm.stimuli import action_stimulus
-from nemesis.strategies.storm.survey import Survey
-from nemesis.strategies.storm.table.cells import REQUESTS, is_live
-from nemesis.strategies.storm.table.counts import Table
-from nemesis.strategies.storm.table.filler import PAIRS, Filler, Move, allowed_ways, close_cells_with_causes
-from nemesis.strategies.storm.table.order import SCENARIOS, charge, spent
-from nemesis.strategies.storm.table.read_back import can_read_and_cut, read_back, reads_back
-from nemesis.strategies.storm.table.routes import SLOW, SURVIVES_POWER_CUT
-from nemesis.strategies.storm.table.tracker import Tracker, Visit
-from nemesis.strategies.storm.tuning import ANY_LENGTH, EVENLY, PAIR, SOMETIMES, WITHIN_FAILOVER
+from nemesis.search_memory.memory import EFFECTIVE, ELECTION, LEADING, SHORTENED, STEADY, TRANSFER, Memory, Tally
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.table.cells import REQUESTS, is_live
+from nemesis.search_memory.table.counts import Table
+from nemesis.search_memory.tuning import ANY_LENGTH, EVENLY, PAIR, SOMETIMES, WITHIN_FAILOVER
 from nemesis.targets.aliases import LEADER
 from nemesis.targets.child_processes import ChildHost
 from nemesis.tolerance.damaged_nodes import may_reorder, minority_of, substitute_victim, was_replaced

@@ -8,17 +8,17 @@ an election, so a fault with a negative ``at_ns`` prepares it. A target is eithe
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from harness.programs.servers.storm.episode import LOAD, STIMULUS, STRIKE, WHOLE_EPISODE, Opening
+from harness.programs.servers.storm.ladders import PERIODIC_WORK
+from harness.programs.servers.storm.parameters import Parameters, bounded, parameters, within_node
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.sizes import value_bytes
 from nemesis.faults import KINDS, Fault, Parameter, fault_params
 from nemesis.plan import SECOND
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.episode import LOAD, STIMULUS, STRIKE, WHOLE_EPISODE, Opening
-from nemesis.strategies.storm.kinds import ACTION, OUTAGES
-from nemesis.strategies.storm.ladders import PERIODIC_WORK
-from nemesis.strategies.storm.parameters import Parameters, bounded, parameters, within_node
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.sizes import value_bytes
-from nemesis.strategies.storm.tuning import EVENLY, HOP, IN_FLIGHT_NS, MEDIUM, RARELY, USUALLY, Span
+from nemesis.search_memory import tuning
+from nemesis.search_memory.kinds import ACTION, OUTAGES
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.tuning import EVENLY, HOP, IN_FLIGHT_NS, MEDIUM, RARELY, USUALLY, Span
 from nemesis.targets.aliases import LEADER
 from nemesis.tolerance.excluded_faults import effects_of_parameters
 from nemesis.tolerance.storage_promises import REORDERING_MODES

@@ -8,20 +8,21 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from nemesis.strategies.storm import sweeps, transfers, tuning
-from nemesis.strategies.storm.catalogue import stimuli_for
-from nemesis.strategies.storm.compaction import compacting_action, likely_stimuli
-from nemesis.strategies.storm.composer import compose
-from nemesis.strategies.storm.effects import NEW_LEADER, SERVICE, failed_tries, is_hopeless
-from nemesis.strategies.storm.endurance import tolerated_outages
-from nemesis.strategies.storm.episode import Episode, site_of
-from nemesis.strategies.storm.memory import BASELINE, LINES_KNOWN, SURGE, Memory, Tally
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.races import has_threads
-from nemesis.strategies.storm.scenario import Playable, Scenario, declared_in
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.tuning import EVENLY
-from nemesis.strategies.storm.turns import Usage, least_used
+from harness.programs.servers.storm import sweeps, transfers
+from harness.programs.servers.storm.catalogue import stimuli_for
+from harness.programs.servers.storm.compaction import compacting_action, likely_stimuli
+from harness.programs.servers.storm.composer import compose
+from harness.programs.servers.storm.effects import NEW_LEADER, SERVICE, failed_tries, is_hopeless
+from harness.programs.servers.storm.endurance import tolerated_outages
+from harness.programs.servers.storm.episode import Episode, site_of
+from harness.programs.servers.storm.races import has_threads
+from harness.programs.servers.storm.scenario import Playable, Scenario, declared_in
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.turns import Usage, least_used
+from nemesis.search_memory import tuning
+from nemesis.search_memory.memory import BASELINE, LINES_KNOWN, SURGE, Memory, Tally
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.tuning import EVENLY
 from nemesis.tolerance.excluded_faults import EFFECTS_ON_SENDERS
 
 SWEEPS: dict[str, Playable] = declared_in(sweeps, transfers)

@@ -1,13 +1,13 @@
 """The sizes of values and batches. Buffers, frames and batches have limits that short values never reach.
 
-*Trials* find the largest value that the system accepts (``harness/clients/size_trials.py``). Only such values are used.
+*Trials* find the largest value that the system accepts (``harness/programs/clients/size_trials.py``). Only such values are used.
 """
 
 import math
 
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.scene import Scene
+from harness.programs.servers.storm.knowledge import Knowledge
+from harness.programs.servers.storm.scene import Scene
+from nemesis.search_memory import tuning
 
 _ACCEPTED = "value accepted: "
 _REFUSED = "value refused: "

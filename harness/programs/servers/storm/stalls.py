@@ -9,14 +9,14 @@ the episode's *strike* (``strikes.py``). Races that need no crash are left to ``
 from collections.abc import Sequence
 from typing import Any
 
-from nemesis.strategies.storm import aiming
-from nemesis.strategies.storm.episode import FOLLOW_UP, TRIGGER_NODE, Hit, Opening
-from nemesis.strategies.storm.kinds import STALL
-from nemesis.strategies.storm.memory import BASELINE, LEADING, OTHER, STALL_AND_CRASH, SUBJECT
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.script import Script
-from nemesis.strategies.storm.tuning import LINES_PER_NODE, SOMETIMES
+from harness.programs.servers.storm import aiming
+from harness.programs.servers.storm.episode import FOLLOW_UP, TRIGGER_NODE, Hit, Opening
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.script import Script
+from nemesis.search_memory.kinds import STALL
+from nemesis.search_memory.memory import BASELINE, LEADING, OTHER, STALL_AND_CRASH, SUBJECT
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.tuning import LINES_PER_NODE, SOMETIMES
 from nemesis.targets.aliases import LEADER
 from nemesis.triggers import FAULT
 

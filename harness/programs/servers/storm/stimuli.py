@@ -10,21 +10,21 @@ those and the probabilities.
 from functools import partial
 from typing import Any
 
+from harness.programs.servers.storm.compaction import changes_own_files, compacting_action
+from harness.programs.servers.storm.effects import transfer_announcements
+from harness.programs.servers.storm.episode import STRUCK, TRIGGER_NODE, WHOLE_EPISODE, Opening
+from harness.programs.servers.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
+from harness.programs.servers.storm.member_changes import change_members
+from harness.programs.servers.storm.parameters import Parameters
+from harness.programs.servers.storm.scenario import COMPLETE, INTRICATE, Scenario, Stimulus, scenario
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.script import ISOLATE, Script, group
 from nemesis.draws import between, sample
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.compaction import changes_own_files, compacting_action
-from nemesis.strategies.storm.effects import transfer_announcements
-from nemesis.strategies.storm.episode import STRUCK, TRIGGER_NODE, WHOLE_EPISODE, Opening
-from nemesis.strategies.storm.kinds import ACTION, CRASHES, OUTAGES, WITHHOLD
-from nemesis.strategies.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
-from nemesis.strategies.storm.member_changes import change_members
-from nemesis.strategies.storm.memory import ELECTION, JOIN, NODE_RESTART, QUIET, STEADY, SURGE, TRANSFER
-from nemesis.strategies.storm.parameters import Parameters
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.scenario import COMPLETE, INTRICATE, Scenario, Stimulus, scenario
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.script import ISOLATE, Script, group
-from nemesis.strategies.storm.tuning import (
+from nemesis.search_memory import tuning
+from nemesis.search_memory.kinds import ACTION, CRASHES, OUTAGES, WITHHOLD
+from nemesis.search_memory.memory import ELECTION, JOIN, NODE_RESTART, QUIET, STEADY, SURGE, TRANSFER
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.tuning import (
     ANY_LENGTH,
     BEYOND_FAILOVER,
     BRIEF,

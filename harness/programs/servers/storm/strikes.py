@@ -11,19 +11,20 @@ for. ``parts.py`` defines the traits, and ``tuning.py`` the ranges of durations.
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from harness.programs.servers.storm import aiming
+from harness.programs.servers.storm.episode import BACKGROUND, STRUCK, TRIGGER_NODE, Aim, Hit
+from harness.programs.servers.storm.old_messages import after_an_election, overtaken
+from harness.programs.servers.storm.parameters import Parameters
+from harness.programs.servers.storm.races import race
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.script import DEAF, ISOLATE, Script
+from harness.programs.servers.storm.stalls import stall_at_lines
 from nemesis.faults import KINDS, KINDS_ON_PROCESS
-from nemesis.strategies.storm import aiming, tuning
-from nemesis.strategies.storm.episode import BACKGROUND, STRUCK, TRIGGER_NODE, Aim, Hit
-from nemesis.strategies.storm.kinds import ACTION, CRASHES, DESTRUCTIVE, ERRORS, INTERLEAVE, OUTAGES, STALL, WITHHOLD
-from nemesis.strategies.storm.memory import SUBJECT
-from nemesis.strategies.storm.old_messages import after_an_election, overtaken
-from nemesis.strategies.storm.parameters import Parameters
-from nemesis.strategies.storm.parts import Part, Trait, class_of
-from nemesis.strategies.storm.races import race
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.script import DEAF, ISOLATE, Script
-from nemesis.strategies.storm.stalls import stall_at_lines
-from nemesis.strategies.storm.tuning import (
+from nemesis.search_memory import tuning
+from nemesis.search_memory.kinds import ACTION, CRASHES, DESTRUCTIVE, ERRORS, INTERLEAVE, OUTAGES, STALL, WITHHOLD
+from nemesis.search_memory.memory import SUBJECT
+from nemesis.search_memory.parts import Part, Trait, class_of
+from nemesis.search_memory.tuning import (
     ANY_LENGTH,
     BEYOND_FAILOVER,
     BRIEF,

@@ -11,9 +11,9 @@ from collections import defaultdict
 from collections.abc import Collection, Mapping
 from typing import Protocol, runtime_checkable
 
+from harness.programs.servers.storm.knowledge import Knowledge
 from nemesis.backend_interface import FaultHost
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.memory import (
+from nemesis.search_memory.memory import (
     BASELINE,
     ELSEWHERE,
     LINES_KNOWN,
@@ -24,7 +24,7 @@ from nemesis.strategies.storm.memory import (
     Memory,
     Roles,
 )
-from nemesis.strategies.storm.tuning import COMMON_EPISODES, FALSE_ELECTION_VOTES
+from nemesis.search_memory.tuning import COMMON_EPISODES, FALSE_ELECTION_VOTES
 from nemesis.triggers.file_phases import split_anchor
 from nemesis.triggers.sites import CODE, LOG, Sighting, SiteHost
 

@@ -7,26 +7,26 @@ steady load, and then crashes their nodes. Other scenarios go the opposite way: 
 from dataclasses import replace
 from functools import partial
 
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.amnesia import cut_after_send
-from nemesis.strategies.storm.catalogue import STIMULI, stimuli_for
-from nemesis.strategies.storm.composer import with_strike
-from nemesis.strategies.storm.episode import Episode
-from nemesis.strategies.storm.kinds import CRASHES, INTERLEAVE, STALL, WITHHOLD
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.memory import BASELINE, OTHER, STALL_AND_CRASH, STEADY
-from nemesis.strategies.storm.old_messages import after_one_round
-from nemesis.strategies.storm.parts import Part, Trait
-from nemesis.strategies.storm.races import race, untried_meetings
-from nemesis.strategies.storm.scenario import Stimulus, scenario
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.strikes import (
+from harness.programs.servers.storm.amnesia import cut_after_send
+from harness.programs.servers.storm.catalogue import STIMULI, stimuli_for
+from harness.programs.servers.storm.composer import with_strike
+from harness.programs.servers.storm.episode import Episode
+from harness.programs.servers.storm.knowledge import Knowledge
+from harness.programs.servers.storm.old_messages import after_one_round
+from harness.programs.servers.storm.races import race, untried_meetings
+from harness.programs.servers.storm.scenario import Stimulus, scenario
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.strikes import (
     AFTER_AN_ELECTION,
     STRIKES,
     Strike,
     at_any_site,
 )
-from nemesis.strategies.storm.tuning import LOW_COST, SMALLEST_CLUSTER
+from nemesis.search_memory import tuning
+from nemesis.search_memory.kinds import CRASHES, INTERLEAVE, STALL, WITHHOLD
+from nemesis.search_memory.memory import BASELINE, OTHER, STALL_AND_CRASH, STEADY
+from nemesis.search_memory.parts import Part, Trait
+from nemesis.search_memory.tuning import LOW_COST, SMALLEST_CLUSTER
 from nemesis.triggers.disk_risks import SEND_UNSYNCED
 from nemesis.triggers.sites import CODE, FILE
 

@@ -6,16 +6,16 @@ happening at all, so each episode makes only one test.
 
 from msgspec.structs import replace
 
-from nemesis.strategies.storm.catalogue import STIMULI
-from nemesis.strategies.storm.composer import alone, scene_of
-from nemesis.strategies.storm.episode import AIMED, Episode
-from nemesis.strategies.storm.joins import can_replace, crash_joiner, join_steps, sparing_preparation
-from nemesis.strategies.storm.memory import JOIN, NODE_RESTART, TRANSFER
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.scenario import scenario
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.script import Script
-from nemesis.strategies.storm.tuning import SMALLEST_CLUSTER
+from harness.programs.servers.storm.catalogue import STIMULI
+from harness.programs.servers.storm.composer import alone, scene_of
+from harness.programs.servers.storm.episode import AIMED, Episode
+from harness.programs.servers.storm.joins import can_replace, crash_joiner, join_steps, sparing_preparation
+from harness.programs.servers.storm.scenario import scenario
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.script import Script
+from nemesis.search_memory.memory import JOIN, NODE_RESTART, TRANSFER
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.tuning import SMALLEST_CLUSTER
 
 _SWEPT = (Trait.UNDISTURBED, Trait.SWEPT)
 

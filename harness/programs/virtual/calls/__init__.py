@@ -6,9 +6,9 @@ The handlers share ``descriptor_lookup.py``, ``paths.py``, and the replacements 
 import pkgutil
 from importlib import import_module
 
-from harness.backends.virtual.calls.refusal import refuse
-from harness.backends.virtual.calls.table import ABSENT, CONDITIONS, HANDLERS, PASSED
-from harness.backends.virtual.kernel import seccomp
+from harness.programs.virtual.calls.refusal import refuse
+from harness.programs.virtual.calls.table import ABSENT, CONDITIONS, HANDLERS, PASSED
+from harness.programs.virtual.kernel import seccomp
 
 for _family in pkgutil.iter_modules(__path__):
     import_module(f"{__name__}.{_family.name}")  # registers its handlers

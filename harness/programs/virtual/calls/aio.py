@@ -14,13 +14,13 @@ from collections.abc import Generator
 from typing import NamedTuple
 
 from harness.backends.disk_model.unsynced import END_OF_FILE
-from harness.backends.virtual.calls.descriptor_lookup import describe
-from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.disk.node_disk import DiskFile, check_alignment, sync_flags
-from harness.backends.virtual.kernel.descriptors import Description, PlainFile
-from harness.backends.virtual.kernel.injected_code import CODE
-from harness.backends.virtual.kernel.tracee import Thread, Waiting, signed
-from harness.backends.virtual.kernel.waiting import takes_signal
+from harness.programs.virtual.calls.descriptor_lookup import describe
+from harness.programs.virtual.calls.table import handles
+from harness.programs.virtual.disk.node_disk import DiskFile, check_alignment, sync_flags
+from harness.programs.virtual.kernel.descriptors import Description, PlainFile
+from harness.programs.virtual.kernel.injected_code import CODE
+from harness.programs.virtual.kernel.tracee import Thread, Waiting, signed
+from harness.programs.virtual.kernel.waiting import takes_signal
 
 READ = 0
 WRITE = 1

@@ -8,11 +8,11 @@ import os
 import signal
 import struct
 
-from harness.backends.virtual.calls.signals import send_signal, signal_sent, wake_waiting_parents
-from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.kernel.tracee import WOULD_BLOCK, Process, StateChange, Thread, Waiting, signed
-from harness.backends.virtual.kernel.visible_ids import visible_user
-from harness.backends.virtual.kernel.waiting import takes_signal
+from harness.programs.virtual.calls.signals import send_signal, signal_sent, wake_waiting_parents
+from harness.programs.virtual.calls.table import handles
+from harness.programs.virtual.kernel.tracee import WOULD_BLOCK, Process, StateChange, Thread, Waiting, signed
+from harness.programs.virtual.kernel.visible_ids import visible_user
+from harness.programs.virtual.kernel.waiting import takes_signal
 
 RUSAGE_BYTES = 144
 _CHILD_INFO = struct.Struct("i4xi4xiIi")

@@ -7,14 +7,14 @@ import errno
 import struct
 import time
 
-from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.kernel.clock import WALL_CLOCKS
-from harness.backends.virtual.kernel.descriptors import Result
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.scheduler import CALL_NS
-from harness.backends.virtual.kernel.tracee import Thread, Waiting, signed
-from harness.backends.virtual.kernel.waiting import TIMED_OUT, sleep_until
-from harness.backends.virtual.kernel.x86_64 import NUMBERS
+from harness.programs.virtual.calls.table import handles
+from harness.programs.virtual.kernel.clock import WALL_CLOCKS
+from harness.programs.virtual.kernel.descriptors import Result
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.scheduler import CALL_NS
+from harness.programs.virtual.kernel.tracee import Thread, Waiting, signed
+from harness.programs.virtual.kernel.waiting import TIMED_OUT, sleep_until
+from harness.programs.virtual.kernel.x86_64 import NUMBERS
 
 SLACK_NS = 50_000
 MAX_SLACK_NS = 10_000_000

@@ -15,16 +15,16 @@ import stat
 import struct
 from types import GeneratorType
 
-from harness.backends.virtual.calls.descriptor_lookup import describe
-from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.disk.node_disk import DiskFile
-from harness.backends.virtual.kernel.descriptors import DONT_WAIT, Description, Output, PlainFile, Result
-from harness.backends.virtual.kernel.streams import Stream
-from harness.backends.virtual.kernel.tracee import Thread, Waiting, signed
-from harness.backends.virtual.kernel.waiting import TIMED_OUT, retry_in_kernel, until_ready
-from harness.backends.virtual.network.tcp import TcpSocket
-from harness.backends.virtual.network.tcp_buffers import WINDOW_BYTES
-from harness.backends.virtual.network.udp import UdpSocket
+from harness.programs.virtual.calls.descriptor_lookup import describe
+from harness.programs.virtual.calls.table import handles
+from harness.programs.virtual.disk.node_disk import DiskFile
+from harness.programs.virtual.kernel.descriptors import DONT_WAIT, Description, Output, PlainFile, Result
+from harness.programs.virtual.kernel.streams import Stream
+from harness.programs.virtual.kernel.tracee import Thread, Waiting, signed
+from harness.programs.virtual.kernel.waiting import TIMED_OUT, retry_in_kernel, until_ready
+from harness.programs.virtual.network.tcp import TcpSocket
+from harness.programs.virtual.network.tcp_buffers import WINDOW_BYTES
+from harness.programs.virtual.network.udp import UdpSocket
 
 _SIMULATED = TcpSocket | DiskFile | Output
 _SMALL_CHUNK_BYTES = 1 << 16

@@ -4,12 +4,12 @@ import errno
 import os
 import stat
 
-from harness.backends.virtual.kernel.descriptors import Description, PlainFile, RandomDevice
-from harness.backends.virtual.kernel.devices import stable_device
-from harness.backends.virtual.kernel.epoll import Epoll
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.streams import KernelSocket, Stream
-from harness.backends.virtual.kernel.tracee import Thread
+from harness.programs.virtual.kernel.descriptors import Description, PlainFile, RandomDevice
+from harness.programs.virtual.kernel.devices import stable_device
+from harness.programs.virtual.kernel.epoll import Epoll
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.streams import KernelSocket, Stream
+from harness.programs.virtual.kernel.tracee import Thread
 
 RANDOM_DEVICES = (os.makedev(1, 8), os.makedev(1, 9))
 """/dev/random and /dev/urandom."""

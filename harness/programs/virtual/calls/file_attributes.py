@@ -10,11 +10,11 @@ As in openat(2), ``directory`` is the descriptor at which a relative path starts
 import os
 import struct
 
-from harness.backends.virtual.calls.paths import AT_CWD, AT_NO_FOLLOW, path_at
-from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.kernel.descriptors import UNLOGGED, Result
-from harness.backends.virtual.kernel.tracee import Thread
-from harness.backends.virtual.messages import BOOT_NS
+from harness.programs.virtual.calls.paths import AT_CWD, AT_NO_FOLLOW, path_at
+from harness.programs.virtual.calls.table import handles
+from harness.programs.virtual.kernel.descriptors import UNLOGGED, Result
+from harness.programs.virtual.kernel.tracee import Thread
+from harness.programs.virtual.messages import BOOT_NS
 
 # Special values in place of the nanoseconds
 _UTIME_NOW = 2**30 - 1

@@ -17,20 +17,20 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from harness.backends.disk_model.ranges import PAGE
-from harness.backends.virtual.calls.descriptor_lookup import describe
-from harness.backends.virtual.calls.opened_files import note_consulted
-from harness.backends.virtual.calls.paths import AT_CWD, AT_EMPTY_PATH, AT_NO_FOLLOW, path_at, tracer_path
-from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.disk.node_disk import Disk
-from harness.backends.virtual.kernel import x86_64
-from harness.backends.virtual.kernel.descriptors import UNLOGGED, UNLOGGED_SUCCESS, Result
-from harness.backends.virtual.kernel.devices import CHANGING, stable_device
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.seccomp import libc
-from harness.backends.virtual.kernel.tracee import Thread, signed
-from harness.backends.virtual.kernel.visible_ids import shares_ids, visible_id
-from harness.backends.virtual.kernel.x86_64 import NUMBERS
-from harness.backends.virtual.messages import BOOT_NS
+from harness.programs.virtual.calls.descriptor_lookup import describe
+from harness.programs.virtual.calls.opened_files import note_consulted
+from harness.programs.virtual.calls.paths import AT_CWD, AT_EMPTY_PATH, AT_NO_FOLLOW, path_at, tracer_path
+from harness.programs.virtual.calls.table import handles
+from harness.programs.virtual.disk.node_disk import Disk
+from harness.programs.virtual.kernel import x86_64
+from harness.programs.virtual.kernel.descriptors import UNLOGGED, UNLOGGED_SUCCESS, Result
+from harness.programs.virtual.kernel.devices import CHANGING, stable_device
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.seccomp import libc
+from harness.programs.virtual.kernel.tracee import Thread, signed
+from harness.programs.virtual.kernel.visible_ids import shares_ids, visible_id
+from harness.programs.virtual.kernel.x86_64 import NUMBERS
+from harness.programs.virtual.messages import BOOT_NS
 
 DISK_DEVICE = os.makedev(8, 1)
 DISK_BLOCKS = 25 << 20

@@ -14,17 +14,17 @@ import stat
 from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.ranges import PAGE
 from harness.backends.disk_model.unsynced import END_OF_FILE
-from harness.backends.virtual.calls.descriptor_lookup import describe
-from harness.backends.virtual.calls.names import locate, truncate
-from harness.backends.virtual.calls.paths import AT_CWD
-from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.disk import file_calls
-from harness.backends.virtual.disk.mappings import Region, shared_regions
-from harness.backends.virtual.disk.node_disk import NO_DESCRIPTOR, Disk, DiskFile
-from harness.backends.virtual.kernel.descriptors import UNLOGGED, Result
-from harness.backends.virtual.kernel.seccomp import When
-from harness.backends.virtual.kernel.tracee import Thread, Waiting, signed
-from harness.backends.virtual.kernel.x86_64 import NUMBERS
+from harness.programs.virtual.calls.descriptor_lookup import describe
+from harness.programs.virtual.calls.names import locate, truncate
+from harness.programs.virtual.calls.paths import AT_CWD
+from harness.programs.virtual.calls.table import handles
+from harness.programs.virtual.disk import file_calls
+from harness.programs.virtual.disk.mappings import Region, shared_regions
+from harness.programs.virtual.disk.node_disk import NO_DESCRIPTOR, Disk, DiskFile
+from harness.programs.virtual.kernel.descriptors import UNLOGGED, Result
+from harness.programs.virtual.kernel.seccomp import When
+from harness.programs.virtual.kernel.tracee import Thread, Waiting, signed
+from harness.programs.virtual.kernel.x86_64 import NUMBERS
 
 _PUNCH_HOLE = 2  # FALLOC_FL_PUNCH_HOLE
 _ZERO_RANGE = 16  # FALLOC_FL_ZERO_RANGE

@@ -8,12 +8,12 @@ import errno
 import operator
 from collections.abc import Callable
 
-from harness.backends.virtual.calls.refusal import refuse
-from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.kernel.descriptors import Result
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.tracee import RESTART, RESTART_ALWAYS, Thread, Waiting, signed
-from harness.backends.virtual.kernel.waiting import takes_signal
+from harness.programs.virtual.calls.refusal import refuse
+from harness.programs.virtual.calls.table import handles
+from harness.programs.virtual.kernel.descriptors import Result
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.tracee import RESTART, RESTART_ALWAYS, Thread, Waiting, signed
+from harness.programs.virtual.kernel.waiting import takes_signal
 
 # The operations, as in linux/futex.h
 WAIT = 0

@@ -3,11 +3,11 @@
 import errno
 import struct
 
-from harness.backends.virtual.calls.children import RUSAGE_BYTES
-from harness.backends.virtual.calls.clocks import processor_ns
-from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.kernel.descriptors import Result
-from harness.backends.virtual.kernel.tracee import Thread, signed, unsigned
+from harness.programs.virtual.calls.children import RUSAGE_BYTES
+from harness.programs.virtual.calls.clocks import processor_ns
+from harness.programs.virtual.calls.table import handles
+from harness.programs.virtual.kernel.descriptors import Result
+from harness.programs.virtual.kernel.tracee import Thread, signed, unsigned
 
 _TICK_NS = 10**7
 _MAX_RANDOM_BYTES = 1 << 25

@@ -14,10 +14,10 @@ from pathlib import Path
 from harness.backends.host_names import hosts_lines
 from harness.backends.isolation.network import DEVICE, mac_address
 from harness.backends.isolation.private_files import BOOT_ID, boot_id
-from harness.backends.virtual.kernel.tracee import Thread
-from harness.backends.virtual.kernel.visible_ids import with_visible_ids
-from harness.backends.virtual.messages import BOOT_NS
-from harness.backends.virtual.network.socket_tables import TABLES, table
+from harness.programs.virtual.kernel.tracee import Thread
+from harness.programs.virtual.kernel.visible_ids import with_visible_ids
+from harness.programs.virtual.messages import BOOT_NS
+from harness.programs.virtual.network.socket_tables import TABLES, table
 
 PREFIXES = (b"/proc/", b"/etc/host", b"/etc/resolv.conf", b"/etc/machine-id", b"/sys/class/net/")
 SYS = {

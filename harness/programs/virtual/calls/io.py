@@ -10,14 +10,14 @@ of ``describe``, to save a function call.
 import errno
 import os
 
-from harness.backends.virtual.calls.descriptor_lookup import describe
-from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.disk.node_disk import DiskFile, sync_flags
-from harness.backends.virtual.kernel.descriptors import NO_FLAGS, UNLOGGED, Result, total
-from harness.backends.virtual.kernel.seccomp import When
-from harness.backends.virtual.kernel.tracee import Thread, signed, unsigned
-from harness.backends.virtual.kernel.x86_64 import NUMBERS
-from harness.backends.virtual.network.links import InetSocket
+from harness.programs.virtual.calls.descriptor_lookup import describe
+from harness.programs.virtual.calls.table import handles
+from harness.programs.virtual.disk.node_disk import DiskFile, sync_flags
+from harness.programs.virtual.kernel.descriptors import NO_FLAGS, UNLOGGED, Result, total
+from harness.programs.virtual.kernel.seccomp import When
+from harness.programs.virtual.kernel.tracee import Thread, signed, unsigned
+from harness.programs.virtual.kernel.x86_64 import NUMBERS
+from harness.programs.virtual.network.links import InetSocket
 
 _CLOSE_ON_EXEC_ONLY = 4  # CLOSE_RANGE_CLOEXEC
 _CURRENT_POSITION = -1  # as the offset of preadv2 and pwritev2

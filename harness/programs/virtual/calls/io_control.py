@@ -11,15 +11,15 @@ import struct
 import termios
 
 from harness.backends.isolation.network import DEVICE
-from harness.backends.virtual.calls.descriptor_lookup import describe
-from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.kernel.descriptors import UNLOGGED, Description, Result
-from harness.backends.virtual.kernel.emulated import Emulated
-from harness.backends.virtual.kernel.seccomp import When
-from harness.backends.virtual.kernel.tracee import Thread, signed
-from harness.backends.virtual.kernel.waiting import retry_in_kernel
-from harness.backends.virtual.network.links import InetSocket
-from harness.backends.virtual.network.udp import UdpSocket
+from harness.programs.virtual.calls.descriptor_lookup import describe
+from harness.programs.virtual.calls.table import handles
+from harness.programs.virtual.kernel.descriptors import UNLOGGED, Description, Result
+from harness.programs.virtual.kernel.emulated import Emulated
+from harness.programs.virtual.kernel.seccomp import When
+from harness.programs.virtual.kernel.tracee import Thread, signed
+from harness.programs.virtual.kernel.waiting import retry_in_kernel
+from harness.programs.virtual.network.links import InetSocket
+from harness.programs.virtual.network.udp import UdpSocket
 
 _WAIT_FOR_LOCK = (fcntl.F_SETLKW, fcntl.F_OFD_SETLKW)
 

@@ -21,19 +21,19 @@ from pathlib import Path
 from typing import NamedTuple
 
 from harness.backends.disk_model.inodes import Inode
-from harness.backends.virtual.calls import host_facts, python_bytecode
-from harness.backends.virtual.calls.opened_files import note_open
-from harness.backends.virtual.calls.paths import AT_CWD, resolved_path, split_resolved, tracer_path
-from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.disk.file_calls import FileCall, on_file
-from harness.backends.virtual.disk.node_disk import Disk
-from harness.backends.virtual.kernel.descriptors import UNLOGGED, Result
-from harness.backends.virtual.kernel.devices import PRIVATE
-from harness.backends.virtual.kernel.tracee import RESTART, Thread, Waiting, signed
-from harness.backends.virtual.kernel.waiting import RETRY_NS, SIGNALLED, sleep_until
-from harness.backends.virtual.messages import FOLDERS
-from harness.backends.virtual.network.failed_calls import OPEN_PIPE
-from harness.ipc.syscalls import memfd_create
+from harness.host.syscalls import memfd_create
+from harness.programs.virtual.calls import host_facts, python_bytecode
+from harness.programs.virtual.calls.opened_files import note_open
+from harness.programs.virtual.calls.paths import AT_CWD, resolved_path, split_resolved, tracer_path
+from harness.programs.virtual.calls.table import handles
+from harness.programs.virtual.disk.file_calls import FileCall, on_file
+from harness.programs.virtual.disk.node_disk import Disk
+from harness.programs.virtual.kernel.descriptors import UNLOGGED, Result
+from harness.programs.virtual.kernel.devices import PRIVATE
+from harness.programs.virtual.kernel.tracee import RESTART, Thread, Waiting, signed
+from harness.programs.virtual.kernel.waiting import RETRY_NS, SIGNALLED, sleep_until
+from harness.programs.virtual.messages import FOLDERS
+from harness.programs.virtual.network.failed_calls import OPEN_PIPE
 from harness.record import assertions
 
 _ASSERTIONS = bytes(FOLDERS / assertions.FOLDER)

@@ -7,11 +7,11 @@ are not logged there either, so seeing them does not change the run.
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 
-from harness.backends.virtual.calls.table import ABSENT, CONDITIONS, PASSED, Handler
-from harness.backends.virtual.kernel import seccomp
-from harness.backends.virtual.kernel.descriptors import Result, total
-from harness.backends.virtual.kernel.tracee import Thread, Waiting, signed
-from harness.backends.virtual.kernel.x86_64 import NAMES, NUMBERS
+from harness.programs.virtual.calls.table import ABSENT, CONDITIONS, PASSED, Handler
+from harness.programs.virtual.kernel import seccomp
+from harness.programs.virtual.kernel.descriptors import Result, total
+from harness.programs.virtual.kernel.tracee import Thread, Waiting, signed
+from harness.programs.virtual.kernel.x86_64 import NAMES, NUMBERS
 
 
 def _read_at(thread: Thread, fd: int, _address: int, size: int, offset: int, *_: int) -> Result:

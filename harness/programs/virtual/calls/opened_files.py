@@ -3,8 +3,8 @@
 import os
 from contextlib import suppress
 
-from harness.backends.virtual.calls.paths import tracer_path
-from harness.backends.virtual.kernel.tracee import Thread
+from harness.programs.virtual.calls.paths import tracer_path
+from harness.programs.virtual.kernel.tracee import Thread
 
 MAX_FILES = 20_000
 _NOT_FOR_READING = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_DIRECTORY | os.O_PATH

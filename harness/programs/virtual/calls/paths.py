@@ -7,7 +7,7 @@ Each node has its own mounts, so the tracer goes through /proc/TID: the node's /
 import os
 import re
 
-from harness.backends.virtual.kernel.tracee import Thread, signed
+from harness.programs.virtual.kernel.tracee import Thread, signed
 
 AT_CWD = -100
 AT_NO_FOLLOW = 0x100

@@ -14,16 +14,16 @@ import select
 import struct
 from collections.abc import Iterator
 
-from harness.backends.virtual.calls.descriptor_lookup import describe
-from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.kernel.descriptors import Result
-from harness.backends.virtual.kernel.epoll import Epoll
-from harness.backends.virtual.kernel.seccomp import When
-from harness.backends.virtual.kernel.tracee import Thread, Waiting, signed
-from harness.backends.virtual.kernel.waiting import BAD_DESCRIPTOR, READY, TIMED_OUT, selected_now, until_ready
-from harness.backends.virtual.kernel.x86_64 import NUMBERS
-from harness.backends.virtual.network.tcp import TcpSocket
-from harness.backends.virtual.network.tcp_segments import OPEN
+from harness.programs.virtual.calls.descriptor_lookup import describe
+from harness.programs.virtual.calls.table import handles
+from harness.programs.virtual.kernel.descriptors import Result
+from harness.programs.virtual.kernel.epoll import Epoll
+from harness.programs.virtual.kernel.seccomp import When
+from harness.programs.virtual.kernel.tracee import Thread, Waiting, signed
+from harness.programs.virtual.kernel.waiting import BAD_DESCRIPTOR, READY, TIMED_OUT, selected_now, until_ready
+from harness.programs.virtual.kernel.x86_64 import NUMBERS
+from harness.programs.virtual.network.tcp import TcpSocket
+from harness.programs.virtual.network.tcp_segments import OPEN
 
 _POLL_FD = struct.Struct("iHH")
 """struct pollfd: descriptor, requested events, returned events."""

@@ -9,18 +9,18 @@ import os
 import signal
 from contextlib import suppress
 
-from harness.backends.virtual.calls.opened_files import note_open
-from harness.backends.virtual.calls.paths import AT_CWD
-from harness.backends.virtual.calls.refusal import refuse
-from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.kernel.descriptors import UNLOGGED, Result
-from harness.backends.virtual.kernel.injected_code import NOW, SLICE_END
-from harness.backends.virtual.kernel.limits import check_limits
-from harness.backends.virtual.kernel.scheduler import YIELD_NS
-from harness.backends.virtual.kernel.seccomp import When
-from harness.backends.virtual.kernel.tracee import Thread, Waiting, signed
-from harness.backends.virtual.kernel.waiting import retry_in_kernel
-from harness.backends.virtual.kernel.x86_64 import NUMBERS
+from harness.programs.virtual.calls.opened_files import note_open
+from harness.programs.virtual.calls.paths import AT_CWD
+from harness.programs.virtual.calls.refusal import refuse
+from harness.programs.virtual.calls.table import handles
+from harness.programs.virtual.kernel.descriptors import UNLOGGED, Result
+from harness.programs.virtual.kernel.injected_code import NOW, SLICE_END
+from harness.programs.virtual.kernel.limits import check_limits
+from harness.programs.virtual.kernel.scheduler import YIELD_NS
+from harness.programs.virtual.kernel.seccomp import When
+from harness.programs.virtual.kernel.tracee import Thread, Waiting, signed
+from harness.programs.virtual.kernel.waiting import retry_in_kernel
+from harness.programs.virtual.kernel.x86_64 import NUMBERS
 
 FIRST_YIELDS = 11
 BOUNDED_YIELDS = 12_000

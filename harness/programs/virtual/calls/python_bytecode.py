@@ -11,9 +11,9 @@ import stat
 import struct
 
 from harness.backends.python_command import ROOT
-from harness.backends.virtual.calls.paths import resolved_path, tracer_path
-from harness.backends.virtual.kernel.tracee import Thread
-from harness.backends.virtual.questions import PythonModule
+from harness.programs.virtual.calls.paths import resolved_path, tracer_path
+from harness.programs.virtual.kernel.tracee import Thread
+from harness.programs.virtual.questions import PythonModule
 
 HIDDEN = b""
 MAX_SOURCE_BYTES = 16 << 20

@@ -5,8 +5,8 @@ They fail, and are recorded to help explain a later exit of the program.
 
 import errno
 
-from harness.backends.virtual.kernel.tracee import Thread
-from harness.backends.virtual.kernel.x86_64 import NAMES
+from harness.programs.virtual.kernel.tracee import Thread
+from harness.programs.virtual.kernel.x86_64 import NAMES
 
 
 def refuse(thread: Thread, *_: int, detail: str = "", error: int = errno.ENOSYS) -> int:

@@ -9,15 +9,15 @@ import os
 import signal
 import struct
 
-from harness.backends.virtual.calls.descriptor_lookup import describe
-from harness.backends.virtual.calls.polling import read_mask
-from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.kernel.descriptors import Result
-from harness.backends.virtual.kernel.emulated import Queue
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.outside_signals import check_awaited
-from harness.backends.virtual.kernel.seccomp import libc
-from harness.backends.virtual.kernel.tracee import (
+from harness.programs.virtual.calls.descriptor_lookup import describe
+from harness.programs.virtual.calls.polling import read_mask
+from harness.programs.virtual.calls.table import handles
+from harness.programs.virtual.kernel.descriptors import Result
+from harness.programs.virtual.kernel.emulated import Queue
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.outside_signals import check_awaited
+from harness.programs.virtual.kernel.seccomp import libc
+from harness.programs.virtual.kernel.tracee import (
     RESTART_ALWAYS,
     RESTART_UNLESS_HANDLED,
     Process,
@@ -28,8 +28,8 @@ from harness.backends.virtual.kernel.tracee import (
     bit,
     signed,
 )
-from harness.backends.virtual.kernel.waiting import announce_signal, sleep_until, takes_signal
-from harness.backends.virtual.kernel.x86_64 import NUMBERS
+from harness.programs.virtual.kernel.waiting import announce_signal, sleep_until, takes_signal
+from harness.programs.virtual.kernel.x86_64 import NUMBERS
 
 _INFO = struct.Struct("iii4xiiq96x")
 """siginfo_t: number, error, code, sender or timer, user or overrun, value or status."""

@@ -13,23 +13,23 @@ import socket
 import struct
 from types import GeneratorType
 
-from harness.backends.virtual.calls.descriptor_lookup import describe
-from harness.backends.virtual.calls.names import bind_to_path
-from harness.backends.virtual.calls.refusal import refuse
-from harness.backends.virtual.calls.table import Handler, handles
-from harness.backends.virtual.calls.unix_names import bind_name, call_with_name
-from harness.backends.virtual.kernel.descriptors import DONT_WAIT, UNLOGGED, Result
-from harness.backends.virtual.kernel.streams import KernelSocket, as_socket, kernel_option
-from harness.backends.virtual.kernel.tracee import Spans, Thread, Waiting, signed
-from harness.backends.virtual.kernel.visible_ids import simulated_identity
-from harness.backends.virtual.kernel.waiting import retry_in_kernel
-from harness.backends.virtual.kernel.x86_64 import NUMBERS
-from harness.backends.virtual.network import multicast
-from harness.backends.virtual.network.links import CLOSE, LISTEN, SEGMENT_BYTES, SYN_SENT, Address, InetSocket
-from harness.backends.virtual.network.socket_options import RECEIVE_BUFFER, SEND_BUFFER, Key
-from harness.backends.virtual.network.socket_tables import Diagnostics
-from harness.backends.virtual.network.tcp import TcpSocket
-from harness.backends.virtual.network.udp import BUFFER_BYTES, UdpSocket
+from harness.programs.virtual.calls.descriptor_lookup import describe
+from harness.programs.virtual.calls.names import bind_to_path
+from harness.programs.virtual.calls.refusal import refuse
+from harness.programs.virtual.calls.table import Handler, handles
+from harness.programs.virtual.calls.unix_names import bind_name, call_with_name
+from harness.programs.virtual.kernel.descriptors import DONT_WAIT, UNLOGGED, Result
+from harness.programs.virtual.kernel.streams import KernelSocket, as_socket, kernel_option
+from harness.programs.virtual.kernel.tracee import Spans, Thread, Waiting, signed
+from harness.programs.virtual.kernel.visible_ids import simulated_identity
+from harness.programs.virtual.kernel.waiting import retry_in_kernel
+from harness.programs.virtual.kernel.x86_64 import NUMBERS
+from harness.programs.virtual.network import multicast
+from harness.programs.virtual.network.links import CLOSE, LISTEN, SEGMENT_BYTES, SYN_SENT, Address, InetSocket
+from harness.programs.virtual.network.socket_options import RECEIVE_BUFFER, SEND_BUFFER, Key
+from harness.programs.virtual.network.socket_tables import Diagnostics
+from harness.programs.virtual.network.tcp import TcpSocket
+from harness.programs.virtual.network.udp import BUFFER_BYTES, UdpSocket
 
 _HEADER = struct.Struct("qi4xqqqqi4x")
 """struct msghdr: name, its size, vector, its length, control, its size, flags."""

@@ -14,9 +14,9 @@ log. A handler that may wait is a generator, and yields while its thread is bloc
 
 from collections.abc import Callable
 
-from harness.backends.virtual.kernel.descriptors import Result
-from harness.backends.virtual.kernel.seccomp import When
-from harness.backends.virtual.kernel.x86_64 import NUMBERS
+from harness.programs.virtual.kernel.descriptors import Result
+from harness.programs.virtual.kernel.seccomp import When
+from harness.programs.virtual.kernel.x86_64 import NUMBERS
 
 Handler = Callable[..., Result]
 """Takes the thread and the six arguments of its call."""

@@ -10,15 +10,15 @@ import time
 from collections.abc import Callable
 from functools import partial
 
-from harness.backends.virtual.calls.clocks import ABSOLUTE, counts_processor_time, validate_clock
-from harness.backends.virtual.calls.descriptor_lookup import describe
-from harness.backends.virtual.calls.signals import send_signal, send_timer_signal
-from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.kernel.clock import WALL_CLOCKS
-from harness.backends.virtual.kernel.descriptors import Result, total
-from harness.backends.virtual.kernel.emulated import Queue
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.tracee import Spans, Thread, Waiting, signed, unsigned
+from harness.programs.virtual.calls.clocks import ABSOLUTE, counts_processor_time, validate_clock
+from harness.programs.virtual.calls.descriptor_lookup import describe
+from harness.programs.virtual.calls.signals import send_signal, send_timer_signal
+from harness.programs.virtual.calls.table import handles
+from harness.programs.virtual.kernel.clock import WALL_CLOCKS
+from harness.programs.virtual.kernel.descriptors import Result, total
+from harness.programs.virtual.kernel.emulated import Queue
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.tracee import Spans, Thread, Waiting, signed, unsigned
 
 MIN_INTERVAL_NS = 50_000
 """A periodic timer fires at most this often, and then reports several periods at once."""

@@ -3,13 +3,13 @@
 import os
 import socket
 
-from harness.backends.unix_relay.places import ADDRESS_BYTES, name_in
-from harness.backends.unix_relay.redirection import redirect
-from harness.backends.virtual.calls.names import bind_to_path
-from harness.backends.virtual.kernel.descriptors import Result
-from harness.backends.virtual.kernel.streams import kernel_option
-from harness.backends.virtual.kernel.tracee import WOULD_BLOCK, Spans, Thread, Waiting
-from harness.backends.virtual.kernel.waiting import retry_in_kernel
+from harness.programs.unix_relay.places import ADDRESS_BYTES, name_in
+from harness.programs.unix_relay.redirection import redirect
+from harness.programs.virtual.calls.names import bind_to_path
+from harness.programs.virtual.kernel.descriptors import Result
+from harness.programs.virtual.kernel.streams import kernel_option
+from harness.programs.virtual.kernel.tracee import WOULD_BLOCK, Spans, Thread, Waiting
+from harness.programs.virtual.kernel.waiting import retry_in_kernel
 
 
 def read_name(thread: Thread, address: int, size: int) -> bytes:

@@ -11,12 +11,12 @@ import struct
 from collections.abc import Callable
 from functools import partial
 
-from harness.backends.virtual.calls.paths import AT_CWD, AT_EMPTY_PATH, AT_NO_FOLLOW, resolved_path
-from harness.backends.virtual.calls.table import ABSENT, CONDITIONS, PASSED, Handler
-from harness.backends.virtual.kernel import seccomp
-from harness.backends.virtual.kernel.identity import Identity, Ids, Owner, require_among, updated
-from harness.backends.virtual.kernel.tracee import Thread, signed, unsigned
-from harness.backends.virtual.kernel.x86_64 import NUMBERS
+from harness.programs.virtual.calls.paths import AT_CWD, AT_EMPTY_PATH, AT_NO_FOLLOW, resolved_path
+from harness.programs.virtual.calls.table import ABSENT, CONDITIONS, PASSED, Handler
+from harness.programs.virtual.kernel import seccomp
+from harness.programs.virtual.kernel.identity import Identity, Ids, Owner, require_among, updated
+from harness.programs.virtual.kernel.tracee import Thread, signed, unsigned
+from harness.programs.virtual.kernel.x86_64 import NUMBERS
 
 GROUPS_MAX = 65_536
 _CAP_SETGID = 1 << 6

@@ -4,9 +4,9 @@ import stat
 
 from harness.backends.disk_model import copies
 from harness.backends.disk_model.volume import Volume
-from harness.backends.virtual.crash_images import DiskImage
-from harness.backends.virtual.disk.node_disk import Disk
-from harness.backends.virtual.kernel.identity import Owner
+from harness.programs.virtual.crash_images import DiskImage
+from harness.programs.virtual.disk.node_disk import Disk
+from harness.programs.virtual.kernel.identity import Owner
 from nemesis.backend_interface import Evidence
 
 

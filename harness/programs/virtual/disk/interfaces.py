@@ -5,7 +5,7 @@ from typing import Literal, Protocol
 
 from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.volume import Volume
-from harness.backends.virtual.kernel.tracee import Thread
+from harness.programs.virtual.kernel.tracee import Thread
 from nemesis.backend_interface import Evidence
 
 

@@ -17,9 +17,9 @@ from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.ranges import PAGE
 from harness.backends.disk_model.unsynced import END_OF_FILE
 from harness.backends.disk_model.volume import Volume
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.tracee import Thread
-from harness.ipc.syscalls import memfd_create
+from harness.host.syscalls import memfd_create
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.tracee import Thread
 
 WRITEBACK_NS = 5_000_000_000
 """How often Linux looks for expired pages (dirty_writeback_centisecs)."""

@@ -13,10 +13,10 @@ from pathlib import Path
 from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.ranges import copy_range, written_ranges
 from harness.backends.disk_model.volume import Volume
-from harness.backends.virtual.disk.mappings import Mappings
-from harness.backends.virtual.kernel.machine import Machine
-from harness.systems.containers.images.paths import resolve_in
-from harness.systems.containers.images.root import Root
+from harness.programs.virtual.disk.mappings import Mappings
+from harness.programs.virtual.kernel.machine import Machine
+from harness.systems.root_files.paths import resolve_in
+from harness.systems.root_files.root import Root
 from nemesis.backend_interface import Evidence
 
 

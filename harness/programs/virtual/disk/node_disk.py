@@ -24,18 +24,18 @@ from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.space import Space
 from harness.backends.disk_model.unsynced import END_OF_FILE, SECTOR_BYTES
 from harness.backends.disk_model.volume import Volume
-from harness.backends.virtual.disk import file_calls
-from harness.backends.virtual.disk.file_calls import FileCall
-from harness.backends.virtual.disk.interfaces import FileObserverInterface
-from harness.backends.virtual.disk.mappings import Mappings
-from harness.backends.virtual.disk.mirror import Mirror
-from harness.backends.virtual.disk.page_cache import PageCache
-from harness.backends.virtual.disk.steps import FileSteps
-from harness.backends.virtual.kernel.descriptors import UNLOGGED, Description, Result, total
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.tracee import Spans, Thread, Waiting
-from harness.backends.virtual.kernel.waiting import end_short_sleeps
-from harness.ipc.syscalls import RWF_APPEND, RWF_DSYNC, RWF_SYNC
+from harness.host.syscalls import RWF_APPEND, RWF_DSYNC, RWF_SYNC
+from harness.programs.virtual.disk import file_calls
+from harness.programs.virtual.disk.file_calls import FileCall
+from harness.programs.virtual.disk.interfaces import FileObserverInterface
+from harness.programs.virtual.disk.mappings import Mappings
+from harness.programs.virtual.disk.mirror import Mirror
+from harness.programs.virtual.disk.page_cache import PageCache
+from harness.programs.virtual.disk.steps import FileSteps
+from harness.programs.virtual.kernel.descriptors import UNLOGGED, Description, Result, total
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.tracee import Spans, Thread, Waiting
+from harness.programs.virtual.kernel.waiting import end_short_sleeps
 from harness.record.file_operations import MAX_OPERATIONS, FileOperation
 from nemesis.backend_interface import Evidence
 from nemesis.draws import stream

@@ -19,8 +19,8 @@ from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.ranges import PAGE
 from harness.backends.disk_model.unsynced import SECTOR_BYTES
 from harness.backends.disk_model.volume import Volume
-from harness.backends.virtual.crash_images import Situation
-from harness.backends.virtual.disk.file_calls import FileCall
+from harness.programs.virtual.crash_images import Situation
+from harness.programs.virtual.disk.file_calls import FileCall
 from nemesis.triggers import ordinal
 from nemesis.triggers.disk_risks import SEND_UNSYNCED
 from nemesis.triggers.file_names import shape_of

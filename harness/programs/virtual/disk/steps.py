@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 
 from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.volume import Volume
-from harness.backends.virtual.disk.file_calls import FileCall
-from harness.backends.virtual.disk.situations import Situations
+from harness.programs.virtual.disk.file_calls import FileCall
+from harness.programs.virtual.disk.situations import Situations
 from nemesis.faults.disk_full import SHORT_WRITE
 from nemesis.triggers.call_marks import Call, Marks
 from nemesis.triggers.file_names import FileNames

@@ -12,8 +12,8 @@ from itertools import starmap, takewhile, zip_longest
 from pathlib import Path
 from typing import NamedTuple
 
-from harness.backends.virtual.kernel.tracee import Thread
-from harness.backends.virtual.kernel.x86_64 import NAMES
+from harness.programs.virtual.kernel.tracee import Thread
+from harness.programs.virtual.kernel.x86_64 import NAMES
 from nemesis.faults.messages import CLIENTS
 
 FILE = Path("trace", "calls.bin")

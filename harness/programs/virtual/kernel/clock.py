@@ -11,13 +11,13 @@ import struct
 from collections.abc import Callable
 from pathlib import Path
 
-from harness.backends.lines.elf import Elf
-from harness.backends.virtual.kernel import x86_64
-from harness.backends.virtual.kernel.injected_code import ADDRESSES, CODE, DATA, MACHINE_CODE, SLICE_END, VDSO_FUNCTIONS
-from harness.backends.virtual.kernel.seccomp import libc
-from harness.backends.virtual.kernel.tracee import FIRST_RESULT, Thread
-from harness.backends.virtual.kernel.x86_64 import PAGE
-from harness.backends.virtual.messages import BOOT_NS
+from harness.programs.lines.elf import Elf
+from harness.programs.virtual.kernel import x86_64
+from harness.programs.virtual.kernel.injected_code import ADDRESSES, CODE, DATA, MACHINE_CODE, SLICE_END, VDSO_FUNCTIONS
+from harness.programs.virtual.kernel.seccomp import libc
+from harness.programs.virtual.kernel.tracee import FIRST_RESULT, Thread
+from harness.programs.virtual.kernel.x86_64 import PAGE
+from harness.programs.virtual.messages import BOOT_NS
 
 WALL_CLOCKS = (0, 5, 8, 11)
 """CLOCK_REALTIME, and its coarse, alarm and TAI variants."""

@@ -7,9 +7,9 @@ from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from typing import NamedTuple
 
-from harness.backends.virtual.kernel.tracee import Process
-from harness.backends.virtual.kernel.x86_64 import BREAKPOINT, PAGE
-from harness.backends.virtual.questions import BreakpointOffsets
+from harness.programs.virtual.kernel.tracee import Process
+from harness.programs.virtual.kernel.x86_64 import BREAKPOINT, PAGE
+from harness.programs.virtual.questions import BreakpointOffsets
 
 
 class Image:

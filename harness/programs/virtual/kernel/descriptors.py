@@ -13,7 +13,7 @@ import socket
 from collections.abc import Callable
 from typing import Any
 
-from harness.backends.virtual.kernel.tracee import Spans, Thread
+from harness.programs.virtual.kernel.tracee import Spans, Thread
 
 Result = Any
 """A handler's return value.

@@ -3,7 +3,7 @@
 import os
 from contextlib import suppress
 
-lazy from harness.backends.virtual.kernel.machine import Machine
+lazy from harness.programs.virtual.kernel.machine import Machine
 
 PRIVATE = (b"/run", b"/tmp", b"/var", b"/dev/shm")
 _HOME = os.fsencode(os.path.realpath(os.environ.get("HOME") or "/"))

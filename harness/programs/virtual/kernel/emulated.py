@@ -13,10 +13,10 @@ from _socket import socketpair
 from collections import deque
 from typing import Any
 
-from harness.backends.virtual.kernel.descriptors import DONT_WAIT, Result
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.streams import Stream
-from harness.backends.virtual.kernel.tracee import Spans, Thread, Waiting, signed, unsigned
+from harness.programs.virtual.kernel.descriptors import DONT_WAIT, Result
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.streams import Stream
+from harness.programs.virtual.kernel.tracee import Spans, Thread, Waiting, signed, unsigned
 
 _HANG_UP_ONLY = 0
 """An empty mask of events. poll and epoll always report a hang-up."""

@@ -4,10 +4,10 @@ import errno
 import os
 import select
 
-from harness.backends.virtual.kernel.descriptors import Description
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.tracee import Thread, Waiting
-from harness.backends.virtual.kernel.waiting import takes_signal
+from harness.programs.virtual.kernel.descriptors import Description
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.tracee import Thread, Waiting
+from harness.programs.virtual.kernel.waiting import takes_signal
 
 _CLOSED = -1
 

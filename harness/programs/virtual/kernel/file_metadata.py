@@ -5,7 +5,7 @@ The real values are replaced, because they are simulated or would differ between
 
 from dataclasses import dataclass, field
 
-from harness.backends.virtual.kernel.identity import Owner
+from harness.programs.virtual.kernel.identity import Owner
 
 FileId = tuple[int, int]
 """The real device and inode numbers."""

@@ -10,7 +10,7 @@ import json
 import struct
 from pathlib import Path
 
-from harness.backends.virtual.kernel.x86_64 import PAGE
+from harness.programs.virtual.kernel.x86_64 import PAGE
 
 CODE = 0x7FFF_F810_0000
 """The address of the first page: between the libraries and the stack, where the sanitizers accept program memory."""

@@ -3,13 +3,13 @@
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from typing import Any, Protocol
 
-from harness.backends.virtual.kernel.call_log import CallLog
-from harness.backends.virtual.kernel.clock import ClockPages
-from harness.backends.virtual.kernel.descriptors import Description
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.scheduler import Scheduler
-from harness.backends.virtual.kernel.tracee import Process, Thread, Waiting
-from harness.backends.virtual.questions import PythonModule
+from harness.programs.virtual.kernel.call_log import CallLog
+from harness.programs.virtual.kernel.clock import ClockPages
+from harness.programs.virtual.kernel.descriptors import Description
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.scheduler import Scheduler
+from harness.programs.virtual.kernel.tracee import Process, Thread, Waiting
+from harness.programs.virtual.questions import PythonModule
 
 
 class RunnerInterface(Protocol):

@@ -5,8 +5,8 @@ and on the watchdog's real-time ticks, since a thread can fill memory without ma
 """
 
 from harness.backends.memory_limit import MEMORY_FILES, resident_bytes
-from harness.backends.virtual.messages import LimitExceeded
-lazy from harness.backends.virtual.kernel.machine import Machine
+from harness.programs.virtual.messages import LimitExceeded
+lazy from harness.programs.virtual.kernel.machine import Machine
 
 CHECK_EVERY_NS = 10**9
 

@@ -4,27 +4,27 @@ from collections.abc import Callable
 from random import Random
 from zlib import crc32
 
-from harness.backends.virtual.kernel import call_log
-from harness.backends.virtual.kernel.clock import NodeClock
-from harness.backends.virtual.kernel.file_metadata import FileMetadata
-from harness.backends.virtual.kernel.holds import Holds
-from harness.backends.virtual.kernel.injected_code import NO_SHORTCUTS
-from harness.backends.virtual.kernel.tracee import Process, Thread
-from harness.backends.virtual.kernel.usage import Usage
+from harness.programs.virtual.kernel import call_log
+from harness.programs.virtual.kernel.clock import NodeClock
+from harness.programs.virtual.kernel.file_metadata import FileMetadata
+from harness.programs.virtual.kernel.holds import Holds
+from harness.programs.virtual.kernel.injected_code import NO_SHORTCUTS
+from harness.programs.virtual.kernel.tracee import Process, Thread
+from harness.programs.virtual.kernel.usage import Usage
 from nemesis.faults.clock_dates import date_ns
 from nemesis.faults.messages import CLIENTS
 from nemesis.plan.data import Virtual
 from nemesis.tolerance.trusted_programs import Trust
-lazy from harness.backends.virtual.disk.node_disk import Disk
-lazy from harness.backends.virtual.kernel.descriptors import Description, LogTap
-lazy from harness.backends.virtual.kernel.interfaces import (
+lazy from harness.programs.virtual.disk.node_disk import Disk
+lazy from harness.programs.virtual.kernel.descriptors import Description, LogTap
+lazy from harness.programs.virtual.kernel.interfaces import (
     InterleavingInterface,
     ObserverInterface,
     SupervisorInterface,
 )
-lazy from harness.backends.virtual.kernel.scheduler import Scheduler
-lazy from harness.backends.virtual.network.links import Network
-lazy from harness.systems.containers.images.root import Root
+lazy from harness.programs.virtual.kernel.scheduler import Scheduler
+lazy from harness.programs.virtual.network.links import Network
+lazy from harness.systems.root_files.root import Root
 
 
 class Machine:

@@ -9,9 +9,9 @@ import signal
 import struct
 from collections.abc import Iterable
 
-from harness.backends.virtual.kernel.tracee import Process, Thread, bit, ptrace
 from harness.errors import Disturbed
-from harness.ipc import procfs
+from harness.host import procfs
+from harness.programs.virtual.kernel.tracee import Process, Thread, bit, ptrace
 
 _GETSIGINFO = 0x4202
 _INFO = struct.Struct("8xi4xi108x")

@@ -14,9 +14,9 @@ import select
 from collections.abc import Callable
 from typing import Any, Final, Protocol
 
-from harness.backends.virtual.kernel.tracee import Process, Thread, Waiting
-from harness.backends.virtual.kernel.x86_64 import NUMBERS
-from harness.backends.virtual.messages import BOOT_NS
+from harness.programs.virtual.kernel.tracee import Process, Thread, Waiting
+from harness.programs.virtual.kernel.x86_64 import NUMBERS
+from harness.programs.virtual.messages import BOOT_NS
 from nemesis.faults.messages import CLIENTS
 from nemesis.triggers.sites import SiteWatcher
 

@@ -7,8 +7,8 @@ import struct
 from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
-from harness.backends.virtual.kernel import x86_64
-from harness.backends.virtual.kernel.injected_code import ADDRESSES
+from harness.programs.virtual.kernel import x86_64
+from harness.programs.virtual.kernel.injected_code import ADDRESSES
 
 libc = ctypes.CDLL(None, use_errno=True)
 

@@ -7,7 +7,7 @@ import struct
 from contextlib import suppress
 from pathlib import Path
 
-from harness.backends.virtual.kernel.tracee import Thread
+from harness.programs.virtual.kernel.tracee import Thread
 
 _FILE_PREFIX = b" /dev/shm/sem."
 _LAYOUT = struct.Struct("III")

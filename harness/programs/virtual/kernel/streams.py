@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from socket import SO_RCVTIMEO, SO_SNDTIMEO
 
-from harness.backends.virtual.kernel.descriptors import (
+from harness.programs.virtual.kernel.descriptors import (
     DONT_WAIT,
     PEEK,
     UNLOGGED,
@@ -26,8 +26,8 @@ from harness.backends.virtual.kernel.descriptors import (
     Result,
     total,
 )
-from harness.backends.virtual.kernel.tracee import RESTART, RESTART_ALWAYS, WOULD_BLOCK, Spans, Thread, Waiting, signed
-from harness.backends.virtual.kernel.waiting import (
+from harness.programs.virtual.kernel.tracee import RESTART, RESTART_ALWAYS, WOULD_BLOCK, Spans, Thread, Waiting, signed
+from harness.programs.virtual.kernel.waiting import (
     READY,
     RETRY_NS,
     SIGNALLED,

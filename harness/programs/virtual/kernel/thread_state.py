@@ -6,10 +6,10 @@ import struct
 from collections.abc import Iterable
 from itertools import groupby
 
-from harness.backends.virtual.kernel.injected_code import ADDRESSES, CODE, DATA
-from harness.backends.virtual.kernel.tracee import ALL_CHILDREN, CONT, GETREGS, RESTART_ALWAYS, Thread, ptrace
-from harness.backends.virtual.kernel.x86_64 import INSTRUCTION, REGISTER_COUNT, STACK
-from harness.backends.virtual.questions import ProcessState, ThreadState
+from harness.programs.virtual.kernel.injected_code import ADDRESSES, CODE, DATA
+from harness.programs.virtual.kernel.tracee import ALL_CHILDREN, CONT, GETREGS, RESTART_ALWAYS, Thread, ptrace
+from harness.programs.virtual.kernel.x86_64 import INSTRUCTION, REGISTER_COUNT, STACK
+from harness.programs.virtual.questions import ProcessState, ThreadState
 
 _WORD = struct.Struct("Q")
 _TICK = range(ADDRESSES["tick"], ADDRESSES["try_read"])

@@ -16,15 +16,15 @@ from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any, NamedTuple
 
-from harness.backends.virtual.kernel import seccomp, x86_64
-from harness.backends.virtual.kernel.identity import Identity
-from harness.backends.virtual.kernel.injected_code import NO_SHORTCUTS, SHORTCUTS
-from harness.backends.virtual.kernel.seccomp import CONTINUE, RESPONSE, SEND, libc
-from harness.backends.virtual.kernel.x86_64 import ARGUMENTS, CALL_NUMBER, INSTRUCTION, RESULT
-from harness.ipc import procfs
-from harness.ipc.syscalls import pidfd_open
-lazy from harness.backends.virtual.kernel.descriptors import Description
-lazy from harness.backends.virtual.kernel.machine import Machine
+from harness.host import procfs
+from harness.host.syscalls import pidfd_open
+from harness.programs.virtual.kernel import seccomp, x86_64
+from harness.programs.virtual.kernel.identity import Identity
+from harness.programs.virtual.kernel.injected_code import NO_SHORTCUTS, SHORTCUTS
+from harness.programs.virtual.kernel.seccomp import CONTINUE, RESPONSE, SEND, libc
+from harness.programs.virtual.kernel.x86_64 import ARGUMENTS, CALL_NUMBER, INSTRUCTION, RESULT
+lazy from harness.programs.virtual.kernel.descriptors import Description
+lazy from harness.programs.virtual.kernel.machine import Machine
 
 Waiting = Generator[None, None, Any]
 """Code that runs on behalf of a thread. It yields whenever the thread has to wait."""

@@ -10,9 +10,9 @@ from functools import cache
 from pathlib import Path
 from typing import Literal
 
-from harness.backends.virtual.kernel.identity import Identity
-from harness.backends.virtual.kernel.tracee import Process, Thread
-from harness.ipc import procfs
+from harness.host import procfs
+from harness.programs.virtual.kernel.identity import Identity
+from harness.programs.virtual.kernel.tracee import Process, Thread
 
 Kind = Literal["uid", "gid"]
 _STATUS_IDS = re.compile(r"^(?P<label>Uid|Gid|Groups):\t.*", re.MULTILINE)

@@ -14,9 +14,9 @@ import socket
 from collections.abc import Mapping
 from contextlib import suppress
 
-from harness.backends.virtual.kernel.seccomp import libc
-from harness.backends.virtual.kernel.tracee import RESTART_UNLESS_HANDLED, WOULD_BLOCK, Process, Thread, Waiting, bit
-from harness.backends.virtual.kernel.x86_64 import NUMBERS
+from harness.programs.virtual.kernel.seccomp import libc
+from harness.programs.virtual.kernel.tracee import RESTART_UNLESS_HANDLED, WOULD_BLOCK, Process, Thread, Waiting, bit
+from harness.programs.virtual.kernel.x86_64 import NUMBERS
 
 READY, TIMED_OUT, SIGNALLED, BAD_DESCRIPTOR = range(4)
 IGNORED_BY_DEFAULT = bit(signal.SIGCHLD) | bit(signal.SIGCONT) | bit(signal.SIGURG) | bit(signal.SIGWINCH)

@@ -14,22 +14,22 @@ from typing import Any, ClassVar
 
 import msgspec
 
-from harness.backends.unix_relay.relay import UnixRelay
-from harness.backends.virtual.kernel.emulated import Queue
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.scheduler import Scheduler
-from harness.backends.virtual.kernel.streams import timeval_ns
-from harness.backends.virtual.kernel.tracee import Thread
-from harness.backends.virtual.network.arrivals import Arrivals, WireRow
-from harness.backends.virtual.network.contacts import ContactLog
-from harness.backends.virtual.network.failed_calls import FailedCalls
-from harness.backends.virtual.network.localhost import SharedLocalhost
-from harness.backends.virtual.network.multicast import is_group
-from harness.backends.virtual.network.severing import Severing
-from harness.backends.virtual.network.socket_options import Key, Options
-from harness.backends.virtual.network.withholding import Withholding
+from harness.programs.unix_relay.relay import UnixRelay
+from harness.programs.virtual.kernel.emulated import Queue
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.scheduler import Scheduler
+from harness.programs.virtual.kernel.streams import timeval_ns
+from harness.programs.virtual.kernel.tracee import Thread
+from harness.programs.virtual.network.arrivals import Arrivals, WireRow
+from harness.programs.virtual.network.contacts import ContactLog
+from harness.programs.virtual.network.failed_calls import FailedCalls
+from harness.programs.virtual.network.localhost import SharedLocalhost
+from harness.programs.virtual.network.multicast import is_group
+from harness.programs.virtual.network.severing import Severing
+from harness.programs.virtual.network.socket_options import Key, Options
+from harness.programs.virtual.network.withholding import Withholding
+from harness.record.redaction.masking import Mask
 from harness.record.scrubbing import WIRE
-from harness.redaction.masking import Mask
 from nemesis.backend_interface import Evidence
 from nemesis.faults.active_links import UNTOUCHED, Links
 from nemesis.plan.data import Virtual

@@ -9,7 +9,7 @@ import socket
 from functools import lru_cache
 from socket import IPPROTO_IP, IPPROTO_IPV6
 
-from harness.backends.virtual.network.socket_options import Key
+from harness.programs.virtual.network.socket_options import Key
 
 LOOPBACK_INTERFACE = 1
 CLUSTER_INTERFACE = 2

@@ -4,11 +4,11 @@ import errno
 import socket
 import struct
 
-from harness.backends.virtual.kernel.descriptors import Result
-from harness.backends.virtual.kernel.streams import KernelSocket
-from harness.backends.virtual.kernel.tracee import Spans, Thread
-from harness.backends.virtual.kernel.visible_ids import visible_user
-from harness.backends.virtual.network.links import CLOSE, Address, InetSocket
+from harness.programs.virtual.kernel.descriptors import Result
+from harness.programs.virtual.kernel.streams import KernelSocket
+from harness.programs.virtual.kernel.tracee import Spans, Thread
+from harness.programs.virtual.kernel.visible_ids import visible_user
+from harness.programs.virtual.network.links import CLOSE, Address, InetSocket
 
 TABLES = {
     "tcp": (socket.AF_INET, socket.SOCK_STREAM),

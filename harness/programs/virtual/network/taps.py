@@ -2,8 +2,8 @@
 
 from typing import Protocol
 
-from harness.backends.virtual.kernel.tracee import Thread
-from harness.backends.virtual.network.tcp_segments import Segment
+from harness.programs.virtual.kernel.tracee import Thread
+from harness.programs.virtual.network.tcp_segments import Segment
 
 
 class Tap(Protocol):

@@ -17,14 +17,14 @@ from _socket import socket as RawSocket
 from contextlib import suppress
 from types import GeneratorType
 
-from harness.backends.virtual.kernel.descriptors import DONT_WAIT, NO_FLAGS, PEEK, Result
-from harness.backends.virtual.kernel.injected_code import DEFERRED_WRITE, DIRECT_READ, NO_SHORTCUTS
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.streams import Stream, kernel_option, queued_bytes
-from harness.backends.virtual.kernel.tracee import Spans, Thread, Waiting, signed, unsigned
-from harness.backends.virtual.kernel.waiting import raise_sigpipe
-from harness.backends.virtual.network.contacts import Traffic
-from harness.backends.virtual.network.links import (
+from harness.programs.virtual.kernel.descriptors import DONT_WAIT, NO_FLAGS, PEEK, Result
+from harness.programs.virtual.kernel.injected_code import DEFERRED_WRITE, DIRECT_READ, NO_SHORTCUTS
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.streams import Stream, kernel_option, queued_bytes
+from harness.programs.virtual.kernel.tracee import Spans, Thread, Waiting, signed, unsigned
+from harness.programs.virtual.kernel.waiting import raise_sigpipe
+from harness.programs.virtual.network.contacts import Traffic
+from harness.programs.virtual.network.links import (
     CLOSE,
     CLOSE_WAIT,
     ESTABLISHED,
@@ -36,9 +36,9 @@ from harness.backends.virtual.network.links import (
     InetSocket,
     destination,
 )
-from harness.backends.virtual.network.socket_options import RECEIVE_BUFFER, SEND_BUFFER, Key
-from harness.backends.virtual.network.taps import Tap
-from harness.backends.virtual.network.tcp_buffers import (
+from harness.programs.virtual.network.socket_options import RECEIVE_BUFFER, SEND_BUFFER, Key
+from harness.programs.virtual.network.taps import Tap
+from harness.programs.virtual.network.tcp_buffers import (
     PLUG_BYTES,
     RECEIVE_BUFFER_BYTES,
     WINDOW_BYTES,
@@ -46,8 +46,8 @@ from harness.backends.virtual.network.tcp_buffers import (
     SendWindow,
     has_unread_data,
 )
-from harness.backends.virtual.network.tcp_keepalive import Keepalive
-from harness.backends.virtual.network.tcp_segments import (
+from harness.programs.virtual.network.tcp_keepalive import Keepalive
+from harness.programs.virtual.network.tcp_segments import (
     ACCEPTING,
     ACK,
     CLOSED,
@@ -64,7 +64,7 @@ from harness.backends.virtual.network.tcp_segments import (
     Segment,
     Urgent,
 )
-from harness.backends.virtual.network.tcp_transmitter import Transmitter
+from harness.programs.virtual.network.tcp_transmitter import Transmitter
 from harness.record.contacts import LATE_NS
 
 FIRST_SYN_RETRY_NS = 10**9

@@ -15,10 +15,10 @@ from _socket import socket as RawSocket
 from collections import deque
 from typing import Protocol
 
-from harness.backends.virtual.kernel.descriptors import DONT_WAIT
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.tracee import Thread
-from harness.backends.virtual.network.tcp_segments import (
+from harness.programs.virtual.kernel.descriptors import DONT_WAIT
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.tracee import Thread
+from harness.programs.virtual.network.tcp_segments import (
     FIN,
     OPEN,
     OUT_OF_BAND,

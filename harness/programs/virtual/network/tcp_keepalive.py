@@ -5,9 +5,9 @@ import math
 import socket
 from typing import Protocol
 
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.network.tcp_segments import OPEN
-from harness.backends.virtual.network.tcp_transmitter import Transmitter
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.network.tcp_segments import OPEN
+from harness.programs.virtual.network.tcp_transmitter import Transmitter
 
 KEEPALIVE_IDLE_S = 7200
 KEEPALIVE_INTERVAL_S = 75

@@ -6,11 +6,11 @@ from collections.abc import Callable
 from functools import partial
 from typing import Protocol
 
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.network.arrivals import ARRIVAL, Message, WireRow
-from harness.backends.virtual.network.links import CLOSE, Network
-from harness.backends.virtual.network.severing import Severing
-from harness.backends.virtual.network.tcp_segments import FIN, RESET, Segment
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.network.arrivals import ARRIVAL, Message, WireRow
+from harness.programs.virtual.network.links import CLOSE, Network
+from harness.programs.virtual.network.severing import Severing
+from harness.programs.virtual.network.tcp_segments import FIN, RESET, Segment
 from nemesis.faults.messages import CLIENTS
 
 FIRST_RETRY_NS = 200_000_000

@@ -12,13 +12,13 @@ from functools import partial
 from socket import IPPROTO_IP, IPPROTO_IPV6, SOL_SOCKET
 from typing import NamedTuple
 
-from harness.backends.virtual.kernel.descriptors import PEEK, Result
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.streams import as_socket
-from harness.backends.virtual.kernel.tracee import Spans, Thread, Waiting
-from harness.backends.virtual.network.arrivals import ARRIVAL, Message, WireRow
-from harness.backends.virtual.network.links import Address, InetSocket, destination
-from harness.backends.virtual.network.multicast import (
+from harness.programs.virtual.kernel.descriptors import PEEK, Result
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.streams import as_socket
+from harness.programs.virtual.kernel.tracee import Spans, Thread, Waiting
+from harness.programs.virtual.network.arrivals import ARRIVAL, Message, WireRow
+from harness.programs.virtual.network.links import Address, InetSocket, destination
+from harness.programs.virtual.network.multicast import (
     ALL_HOSTS,
     CLUSTER_INTERFACE,
     LOOPBACK_BROADCAST,
@@ -27,7 +27,7 @@ from harness.backends.virtual.network.multicast import (
     is_multicast,
     named_interface,
 )
-from harness.backends.virtual.network.socket_options import RECEIVE_BUFFER
+from harness.programs.virtual.network.socket_options import RECEIVE_BUFFER
 from nemesis.tolerance.fault_model import UDP
 from nemesis.triggers.printed_steps import Party
 

@@ -2,9 +2,9 @@
 
 import select
 
-from harness.backends.unix_relay.lanes import Action
-from harness.backends.virtual.network.arrivals import Message
-from harness.backends.virtual.network.links import Network
+from harness.programs.unix_relay.lanes import Action
+from harness.programs.virtual.network.arrivals import Message
+from harness.programs.virtual.network.links import Network
 from nemesis.tolerance.fault_model import UNIX
 from nemesis.triggers.printed_steps import Party
 

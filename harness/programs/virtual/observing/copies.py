@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.volume import Volume
-from harness.backends.virtual.observing.values import Hit, ValueFinder
+from harness.programs.virtual.observing.values import Hit, ValueFinder
 from harness.record.observations import Copy
 
 CHUNK_BYTES = 1 << 22

@@ -14,7 +14,7 @@ lazy from cryptography.hazmat.primitives.ciphers.aead import AESGCM, ChaCha20Pol
 lazy from cryptography.hazmat.primitives.hashes import SHA256, SHA384
 lazy from cryptography.hazmat.primitives.kdf.hkdf import HKDFExpand
 
-from harness.backends.virtual.kernel.tracee import Thread
+from harness.programs.virtual.kernel.tracee import Thread
 
 _HEADER = struct.Struct(">BHH")
 """A record's type, version and length."""

@@ -9,10 +9,10 @@ from zlib import crc32
 from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.unsynced import SECTOR_BYTES
 from harness.backends.disk_model.volume import Volume
-from harness.backends.virtual.kernel.tracee import Thread
-from harness.backends.virtual.observing.copies import Copies, read_file
-from harness.backends.virtual.observing.log import ObservationLog, values_of
-from harness.backends.virtual.observing.values import Hit, value_words
+from harness.programs.virtual.kernel.tracee import Thread
+from harness.programs.virtual.observing.copies import Copies, read_file
+from harness.programs.virtual.observing.log import ObservationLog, values_of
+from harness.programs.virtual.observing.values import Hit, value_words
 from harness.record.observations import (
     MAX_CONTENT_BYTES,
     CopyChange,
@@ -22,8 +22,8 @@ from harness.record.observations import (
     Operation,
     SyncEnd,
 )
-from harness.redaction.masking import CONTEXT_BYTES
-from harness.redaction.secret_files import SECRET_BYTES_MAX
+from harness.record.redaction.masking import CONTEXT_BYTES
+from harness.record.redaction.secret_files import SECRET_BYTES_MAX
 from nemesis.backend_interface import Evidence
 
 MAX_COMPARED_WRITES = 200

@@ -4,11 +4,11 @@ import os
 from collections.abc import Mapping
 from pathlib import Path
 
-from harness.backends.virtual.kernel.scheduler import Scheduler
-from harness.backends.virtual.kernel.tracee import Thread
-from harness.backends.virtual.observing.previews import Previews
-from harness.backends.virtual.observing.stops import Stops
-from harness.backends.virtual.observing.values import Hit, ValueFinder
+from harness.programs.virtual.kernel.scheduler import Scheduler
+from harness.programs.virtual.kernel.tracee import Thread
+from harness.programs.virtual.observing.previews import Previews
+from harness.programs.virtual.observing.stops import Stops
+from harness.programs.virtual.observing.values import Hit, ValueFinder
 from harness.record.observations import Observation, ObservationWriter, Secrets, Watch
 
 PREVIEW_BYTES = 256

@@ -10,17 +10,17 @@ from dataclasses import dataclass, field
 from weakref import WeakKeyDictionary
 
 from harness.backends.disk_model.inodes import Inode
-from harness.backends.virtual.disk.node_disk import DiskFile
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.tracee import Thread, signed
-from harness.backends.virtual.kernel.x86_64 import NAMES
-from harness.backends.virtual.network.tcp import TcpSocket
-from harness.backends.virtual.observing.decryption import Decryption
-from harness.backends.virtual.observing.files import FileObserver
-from harness.backends.virtual.observing.log import ObservationLog, values_of
-from harness.backends.virtual.observing.pending import waits_of
-from harness.backends.virtual.observing.receipts import Inbox, Receipts
-from harness.backends.virtual.observing.values import value_words
+from harness.programs.virtual.disk.node_disk import DiskFile
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.tracee import Thread, signed
+from harness.programs.virtual.kernel.x86_64 import NAMES
+from harness.programs.virtual.network.tcp import TcpSocket
+from harness.programs.virtual.observing.decryption import Decryption
+from harness.programs.virtual.observing.files import FileObserver
+from harness.programs.virtual.observing.log import ObservationLog, values_of
+from harness.programs.virtual.observing.pending import waits_of
+from harness.programs.virtual.observing.receipts import Inbox, Receipts
+from harness.programs.virtual.observing.values import value_words
 from harness.record.observations import (
     DISK_AT_START,
     MAX_CONTENT_BYTES,
@@ -32,7 +32,7 @@ from harness.record.observations import (
     Print,
     Receipt,
 )
-from harness.redaction.masking import CONTEXT_BYTES
+from harness.record.redaction.masking import CONTEXT_BYTES
 
 _DISK_ERRORS = (-errno.EIO, -errno.ENOSPC)
 _WRITES = frozenset({"write", "writev", "pwrite64", "pwritev", "pwritev2"})

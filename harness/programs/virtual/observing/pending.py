@@ -3,13 +3,13 @@
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 
-from harness.backends.virtual.disk.node_disk import DiskFile
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.streams import queued_bytes
-from harness.backends.virtual.kernel.tracee import Thread, signed
-from harness.backends.virtual.kernel.x86_64 import NAMES
-from harness.backends.virtual.network.tcp import TcpSocket
-from harness.backends.virtual.network.tcp_segments import CLOSED, CONNECTING, LISTENING, OPEN
+from harness.programs.virtual.disk.node_disk import DiskFile
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.streams import queued_bytes
+from harness.programs.virtual.kernel.tracee import Thread, signed
+from harness.programs.virtual.kernel.x86_64 import NAMES
+from harness.programs.virtual.network.tcp import TcpSocket
+from harness.programs.virtual.network.tcp_segments import CLOSED, CONNECTING, LISTENING, OPEN
 from harness.record.observations import Connection, PendingCall, Waits
 
 _TAKE_DESCRIPTOR = frozenset(

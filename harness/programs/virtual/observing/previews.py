@@ -3,9 +3,9 @@
 from collections import Counter
 from collections.abc import Callable, Mapping
 
-from harness.redaction.credentials import PRIVATE_KEY, private_keys_in
-from harness.redaction.masking import Mask, placeholder_for
-from harness.redaction.secret_files import has_private_key, has_secret_name, label_of, secrets_in
+from harness.record.redaction.credentials import PRIVATE_KEY, private_keys_in
+from harness.record.redaction.masking import Mask, placeholder_for
+from harness.record.redaction.secret_files import has_private_key, has_secret_name, label_of, secrets_in
 
 VERSIONS_MAX = 32
 """How often a secret file is searched again. A program may keep changing a file whose name only sounds secret."""

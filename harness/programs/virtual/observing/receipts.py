@@ -11,12 +11,12 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 
-from harness.backends.virtual.calls import futexes
-from harness.backends.virtual.kernel.streams import KernelSocket, Stream, as_socket, queued_bytes
-from harness.backends.virtual.kernel.tracee import Thread, signed
-from harness.backends.virtual.kernel.x86_64 import NAMES, RESULT
-from harness.backends.virtual.network.tcp import TcpSocket
-from harness.backends.virtual.observing.log import ObservationLog
+from harness.programs.virtual.calls import futexes
+from harness.programs.virtual.kernel.streams import KernelSocket, Stream, as_socket, queued_bytes
+from harness.programs.virtual.kernel.tracee import Thread, signed
+from harness.programs.virtual.kernel.x86_64 import NAMES, RESULT
+from harness.programs.virtual.network.tcp import TcpSocket
+from harness.programs.virtual.observing.log import ObservationLog
 from harness.record.observations import MAX_CONTENT_BYTES, Message, Receipt
 
 MAX_UNREAD = 1000

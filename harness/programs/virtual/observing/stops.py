@@ -10,15 +10,15 @@ import signal
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
 
-from harness.backends.virtual.calls.signals import send_signal
-from harness.backends.virtual.kernel.call_log import CallLog
-from harness.backends.virtual.kernel.scheduler import Scheduler
-from harness.backends.virtual.kernel.thread_state import states_of
-from harness.backends.virtual.kernel.tracee import Process, Thread, bit
-from harness.backends.virtual.kernel.x86_64 import NUMBERS
-from harness.backends.virtual.messages import PROCESS_ENDED
-from harness.backends.virtual.questions import ProcessState, Stop, ThreadState
-from harness.backends.virtual.runtimes.java_agent import is_java_launcher
+from harness.programs.virtual.calls.signals import send_signal
+from harness.programs.virtual.kernel.call_log import CallLog
+from harness.programs.virtual.kernel.scheduler import Scheduler
+from harness.programs.virtual.kernel.thread_state import states_of
+from harness.programs.virtual.kernel.tracee import Process, Thread, bit
+from harness.programs.virtual.kernel.x86_64 import NUMBERS
+from harness.programs.virtual.messages import PROCESS_ENDED
+from harness.programs.virtual.questions import ProcessState, Stop, ThreadState
+from harness.programs.virtual.runtimes.java_agent import is_java_launcher
 
 DUMP_NS = 10**9
 DUMP_STEP_NS = 100_000

@@ -12,8 +12,8 @@ from pathlib import Path
 import msgspec
 
 from harness.backends.restored_files import RESTORATION, as_restored
-from harness.backends.virtual.prepared.contents import Entry
-from harness.files import cache_directory, write_atomically
+from harness.host.files import cache_directory, write_atomically
+from harness.programs.virtual.prepared.contents import Entry
 
 MAX_BYTES = 1 << 30
 MAX_DISKS = 20

@@ -4,9 +4,9 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.messages import SCRATCH
-from harness.backends.virtual.prepared.contents import Entry, read_contents
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.messages import SCRATCH
+from harness.programs.virtual.prepared.contents import Entry, read_contents
 
 MAX_DISK_BYTES = 512 << 20
 _RUNTIME_CACHES = ("__pycache__", "hsperfdata_")

@@ -8,8 +8,8 @@ from pathlib import Path
 import msgspec
 
 from harness.backends.disk_model.ranges import written_ranges
-from harness.backends.virtual.kernel.file_metadata import FileId
-from harness.backends.virtual.kernel.identity import Owner
+from harness.programs.virtual.kernel.file_metadata import FileId
+from harness.programs.virtual.kernel.identity import Owner
 
 _ZEROS = bytes(1 << 16)
 

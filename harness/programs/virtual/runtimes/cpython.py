@@ -7,9 +7,9 @@ import struct
 from functools import cache
 from pathlib import Path
 
-from harness.backends.virtual.kernel.injected_code import ADDRESSES, DESCRIPTORS, LIBC_FUNCTIONS, SHORTCUTS
-from harness.backends.virtual.kernel.seccomp import libc
-from harness.backends.virtual.runtimes.shortcuts import MAP_TABLE
+from harness.programs.virtual.kernel.injected_code import ADDRESSES, DESCRIPTORS, LIBC_FUNCTIONS, SHORTCUTS
+from harness.programs.virtual.kernel.seccomp import libc
+from harness.programs.virtual.runtimes.shortcuts import MAP_TABLE
 
 
 @cache

@@ -10,9 +10,9 @@ no race between them is lost. The delay is bounded, because the thread holds a G
 
 from types import GeneratorType
 
-from harness.backends.virtual.calls import futexes
-from harness.backends.virtual.kernel.descriptors import Result
-from harness.backends.virtual.kernel.tracee import Thread, Waiting
+from harness.programs.virtual.calls import futexes
+from harness.programs.virtual.kernel.descriptors import Result
+from harness.programs.virtual.kernel.tracee import Thread, Waiting
 
 MAX_DELAY_NS = 10_000_000
 LONGEST_MISSED_NS = 10_000_000

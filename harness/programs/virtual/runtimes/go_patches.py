@@ -12,11 +12,11 @@ from contextlib import suppress
 from itertools import islice
 from typing import NamedTuple
 
-from harness.backends.lines.elf import MALFORMED, Bytes, Elf, is_elf
-from harness.backends.lines.go_table import GoTable, find_go_table, go_version, is_go
-from harness.backends.virtual.kernel import x86_64
-from harness.backends.virtual.kernel.injected_code import ADDRESSES
-from harness.backends.virtual.runtimes.record import BUSY_LOOPS, FUTEX_CALLS, GO, SOCKET_CALLS, Runtime, printable
+from harness.programs.lines.elf import MALFORMED, Bytes, Elf, is_elf
+from harness.programs.lines.go_table import GoTable, find_go_table, go_version, is_go
+from harness.programs.virtual.kernel import x86_64
+from harness.programs.virtual.kernel.injected_code import ADDRESSES
+from harness.programs.virtual.runtimes.record import BUSY_LOOPS, FUTEX_CALLS, GO, SOCKET_CALLS, Runtime, printable
 
 _LOCK_FUNCTIONS = ("runtime.lock2", "runtime.lock")
 """Before Go 1.15 there is only the second. Since then, it merely calls the first."""

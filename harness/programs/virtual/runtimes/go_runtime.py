@@ -17,16 +17,16 @@ import struct
 from collections.abc import Callable
 from types import GeneratorType
 
-from harness.backends.virtual.calls import HANDLERS
-from harness.backends.virtual.calls.table import Handler
-from harness.backends.virtual.kernel import x86_64
-from harness.backends.virtual.kernel.descriptors import Result
-from harness.backends.virtual.kernel.tracee import Thread, Waiting, signed
-from harness.backends.virtual.kernel.waiting import takes_signal
-from harness.backends.virtual.runtimes import go_idle_threads
-from harness.backends.virtual.runtimes.go_patches import go_program
-from harness.backends.virtual.runtimes.record import Runtimes
-from harness.backends.virtual.runtimes.shortcuts import MAP_TABLE, SHORTCUT_HANDLERS
+from harness.programs.virtual.calls import HANDLERS
+from harness.programs.virtual.calls.table import Handler
+from harness.programs.virtual.kernel import x86_64
+from harness.programs.virtual.kernel.descriptors import Result
+from harness.programs.virtual.kernel.tracee import Thread, Waiting, signed
+from harness.programs.virtual.kernel.waiting import takes_signal
+from harness.programs.virtual.runtimes import go_idle_threads
+from harness.programs.virtual.runtimes.go_patches import go_program
+from harness.programs.virtual.runtimes.record import Runtimes
+from harness.programs.virtual.runtimes.shortcuts import MAP_TABLE, SHORTCUT_HANDLERS
 
 SHORT_MONITOR_SLEEP_NS = 25_000_000
 MONITOR_SLEEP_NS = 100_000_000

@@ -1,4 +1,4 @@
-"""The tracer's side of ``assembly/java_agent.s``, which gives a JVM classes with probes (``harness.backends.lines.java``).
+"""The tracer's side of ``assembly/java_agent.s``, which gives a JVM classes with probes (``harness.programs.lines.java``).
 
 Every probe calls the agent, which checks the probe's *flag*: a byte that the tracer sets and clears like a breakpoint.
 The check is native code for two reasons. The JVM cannot see its outcome, so coverage and triggers change neither its
@@ -18,12 +18,12 @@ from dataclasses import dataclass, field
 from itertools import count, takewhile
 from pathlib import Path
 
-from harness.backends.virtual.kernel.code_mappings import Image, Mapping, write_breakpoints
-from harness.backends.virtual.kernel.tracee import Process, Thread
-from harness.backends.virtual.kernel.x86_64 import ARGUMENTS, RESULT, STACK
-from harness.backends.virtual.messages import CLOCK
-from harness.backends.virtual.questions import ClassProbes, JavaClass
-from harness.backends.virtual.runtimes.record import JVM, LINE_PROBES, Runtime, Runtimes, executable
+from harness.programs.virtual.kernel.code_mappings import Image, Mapping, write_breakpoints
+from harness.programs.virtual.kernel.tracee import Process, Thread
+from harness.programs.virtual.kernel.x86_64 import ARGUMENTS, RESULT, STACK
+from harness.programs.virtual.messages import CLOCK
+from harness.programs.virtual.questions import ClassProbes, JavaClass
+from harness.programs.virtual.runtimes.record import JVM, LINE_PROBES, Runtime, Runtimes, executable
 
 CLASS_LOADS = 0x4A415601
 """The JVM is loading a class. The tracer answers with the size of a replacement, or 0."""

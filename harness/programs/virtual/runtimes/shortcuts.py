@@ -17,12 +17,12 @@ The process's side is machine code (``kernel/injected_code.py``). It shares two 
 import mmap
 import os
 
-from harness.backends.virtual.calls import HANDLERS
-from harness.backends.virtual.calls.futexes import PRIVATE, WAKE, wake_waiters
-from harness.backends.virtual.calls.table import Handler
-from harness.backends.virtual.kernel.clock import FIXED_ADDRESS
-from harness.backends.virtual.kernel.descriptors import Result
-from harness.backends.virtual.kernel.injected_code import (
+from harness.programs.virtual.calls import HANDLERS
+from harness.programs.virtual.calls.futexes import PRIVATE, WAKE, wake_waiters
+from harness.programs.virtual.calls.table import Handler
+from harness.programs.virtual.kernel.clock import FIXED_ADDRESS
+from harness.programs.virtual.kernel.descriptors import Result
+from harness.programs.virtual.kernel.injected_code import (
     DATA,
     DEFERRED,
     DEFERRED_BYTES,
@@ -30,10 +30,10 @@ from harness.backends.virtual.kernel.injected_code import (
     DESCRIPTORS,
     SHORTCUTS,
 )
-from harness.backends.virtual.kernel.scheduler import CALL_NS
-from harness.backends.virtual.kernel.tracee import Thread
-from harness.backends.virtual.kernel.x86_64 import NUMBERS, PAGE
-from harness.backends.virtual.network.tcp import TcpSocket
+from harness.programs.virtual.kernel.scheduler import CALL_NS
+from harness.programs.virtual.kernel.tracee import Thread
+from harness.programs.virtual.kernel.x86_64 import NUMBERS, PAGE
+from harness.programs.virtual.network.tcp import TcpSocket
 
 _TABLE_FLAGS = mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS | FIXED_ADDRESS
 MAP_TABLE = (SHORTCUTS, PAGE, mmap.PROT_READ | mmap.PROT_WRITE, _TABLE_FLAGS, -1, 0)

@@ -5,8 +5,8 @@ import struct
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from harness.backends.virtual.kernel.x86_64 import PAGE, REGISTER_COUNT, STACK
-from harness.backends.virtual.stacks.process import Region, StoppedProcess
+from harness.programs.virtual.kernel.x86_64 import PAGE, REGISTER_COUNT, STACK
+from harness.programs.virtual.stacks.process import Region, StoppedProcess
 
 MAX_STACK_BYTES = 1 << 20
 _HEADER = struct.Struct("<16s2HI3QI6H")

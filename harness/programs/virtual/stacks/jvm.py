@@ -2,10 +2,10 @@
 
 import re
 
-from harness.backends.lines.own_code import OwnCode
-from harness.backends.virtual.questions import ProcessState
-from harness.backends.virtual.stacks.stack import MAX_DEPTH, Call, Stack, origin_of
-from harness.backends.virtual.stacks.tools import NoStacks
+from harness.programs.lines.own_code import OwnCode
+from harness.programs.virtual.questions import ProcessState
+from harness.programs.virtual.stacks.stack import MAX_DEPTH, Call, Stack, origin_of
+from harness.programs.virtual.stacks.tools import NoStacks
 
 _THREAD = re.compile(r'^".* nid=(?P<id>0x[0-9a-f]+|\d+) .*\n(?P<body>(?:[ \t].*\n)*)', re.MULTILINE)
 _FRAME = re.compile(r"\tat (?P<type>[^(\s]+)\.(?P<method>[^.(\s]+)\((?:[^)]*/)?(?P<file>[^:)]*)(?::(?P<line>\d+))?\)")

@@ -3,10 +3,10 @@
 from collections.abc import Callable
 from posixpath import basename
 
-from harness.backends.virtual.kernel.x86_64 import INSTRUCTION, STACK
-from harness.backends.virtual.questions import LoopingThread, Stop
-from harness.backends.virtual.runtimes.record import printable
-from harness.backends.virtual.stacks.stack import Stacks, own_frames
+from harness.programs.virtual.kernel.x86_64 import INSTRUCTION, STACK
+from harness.programs.virtual.questions import LoopingThread, Stop
+from harness.programs.virtual.runtimes.record import printable
+from harness.programs.virtual.stacks.stack import Stacks, own_frames
 from harness.record.explanation import Frame
 
 MAX_FRAMES = 2

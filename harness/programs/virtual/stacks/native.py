@@ -10,13 +10,13 @@ from posixpath import basename
 from tempfile import NamedTemporaryFile
 from typing import NamedTuple
 
-from harness.backends.lines.demangling import demangled
-from harness.backends.lines.elf import Elf
-from harness.backends.lines.own_code import GENERIC_NAME, OwnCode
-from harness.backends.virtual.stacks.core_file import core_file
-from harness.backends.virtual.stacks.process import StoppedProcess
-from harness.backends.virtual.stacks.stack import MAX_DEPTH, Call, Origin, Stack, origin_of
-from harness.backends.virtual.stacks.tools import ADDR2LINE, EU_STACK
+from harness.programs.lines.demangling import demangled
+from harness.programs.lines.elf import Elf
+from harness.programs.lines.own_code import GENERIC_NAME, OwnCode
+from harness.programs.virtual.stacks.core_file import core_file
+from harness.programs.virtual.stacks.process import StoppedProcess
+from harness.programs.virtual.stacks.stack import MAX_DEPTH, Call, Origin, Stack, origin_of
+from harness.programs.virtual.stacks.tools import ADDR2LINE, EU_STACK
 
 _THREAD = re.compile(r"^TID (?P<id>\d+):\n(?P<body>(?:#.*\n)*)", re.MULTILINE)
 _FRAME = re.compile(r"^#\d+ +0x(?P<address>[0-9a-f]+) *(?P<symbol>.*)", re.MULTILINE)

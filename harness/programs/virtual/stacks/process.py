@@ -7,10 +7,10 @@ from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
-from harness.backends.virtual.questions import ThreadState
-from harness.backends.virtual.runtimes.record import executable
-from harness.ipc import procfs
-from harness.systems.containers.images.paths import resolve_in
+from harness.host import procfs
+from harness.programs.virtual.questions import ThreadState
+from harness.programs.virtual.runtimes.record import executable
+from harness.systems.root_files.paths import resolve_in
 
 
 class Region(NamedTuple):

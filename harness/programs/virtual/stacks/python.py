@@ -6,11 +6,11 @@ from pathlib import Path, PurePosixPath
 
 import msgspec
 
-from harness.backends.lines.own_code import OwnCode
-from harness.backends.virtual.kernel.x86_64 import THREAD_POINTER
-from harness.backends.virtual.stacks.process import StoppedProcess
-from harness.backends.virtual.stacks.stack import MAX_DEPTH, Call, Stack, origin_of
-from harness.backends.virtual.stacks.tools import PY_SPY
+from harness.programs.lines.own_code import OwnCode
+from harness.programs.virtual.kernel.x86_64 import THREAD_POINTER
+from harness.programs.virtual.stacks.process import StoppedProcess
+from harness.programs.virtual.stacks.stack import MAX_DEPTH, Call, Stack, origin_of
+from harness.programs.virtual.stacks.tools import PY_SPY
 
 _INTERPRETER = re.compile(r"python[\d.]*[dt]?|libpython\d.*")
 INSTALLED_LIBRARY = re.compile(r"/(?:site|dist)-packages/([^/]+)")

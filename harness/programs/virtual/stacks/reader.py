@@ -4,17 +4,17 @@ from collections.abc import Callable
 from contextlib import closing
 from posixpath import basename
 
-from harness.backends.lines.elf import MALFORMED, Elf
-from harness.backends.lines.go_table import find_go_table, is_go
-from harness.backends.lines.own_code import OwnCode
-from harness.backends.virtual.questions import ProcessState, Stop
-from harness.backends.virtual.stacks.go import GoProgram
-from harness.backends.virtual.stacks.jvm import jvm_stacks
-from harness.backends.virtual.stacks.native import NativeStacks
-from harness.backends.virtual.stacks.process import StoppedProcess, host_pids
-from harness.backends.virtual.stacks.python import is_python, python_stacks
-from harness.backends.virtual.stacks.stack import Stack, Stacks
-from harness.backends.virtual.stacks.tools import NoStacks, ToolUnusable
+from harness.programs.lines.elf import MALFORMED, Elf
+from harness.programs.lines.go_table import find_go_table, is_go
+from harness.programs.lines.own_code import OwnCode
+from harness.programs.virtual.questions import ProcessState, Stop
+from harness.programs.virtual.stacks.go import GoProgram
+from harness.programs.virtual.stacks.jvm import jvm_stacks
+from harness.programs.virtual.stacks.native import NativeStacks
+from harness.programs.virtual.stacks.process import StoppedProcess, host_pids
+from harness.programs.virtual.stacks.python import is_python, python_stacks
+from harness.programs.virtual.stacks.stack import Stack, Stacks
+from harness.programs.virtual.stacks.tools import NoStacks, ToolUnusable
 
 _Method = Callable[[StoppedProcess, OwnCode], list[Stack]]
 

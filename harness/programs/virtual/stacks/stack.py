@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from enum import IntEnum
 from typing import NamedTuple
 
-from harness.backends.lines.own_code import STORAGE
+from harness.programs.lines.own_code import STORAGE
 from harness.record.explanation import Frame
 
 MAX_DEPTH = 64

@@ -3,14 +3,14 @@
 from collections import Counter
 from pathlib import Path
 
-from harness.backends.virtual.calls import futexes
-from harness.backends.virtual.kernel.descriptors import PlainFile, Result
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.streams import KernelSocket, Stream
-from harness.backends.virtual.kernel.tracee import Process, Thread, signed
-from harness.backends.virtual.kernel.x86_64 import NUMBERS
-from harness.backends.virtual.network.links import InetSocket
-from harness.backends.virtual.tracer.late_threads import has_short_timeout, has_woken_receiver
+from harness.programs.virtual.calls import futexes
+from harness.programs.virtual.kernel.descriptors import PlainFile, Result
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.streams import KernelSocket, Stream
+from harness.programs.virtual.kernel.tracee import Process, Thread, signed
+from harness.programs.virtual.kernel.x86_64 import NUMBERS
+from harness.programs.virtual.network.links import InetSocket
+from harness.programs.virtual.tracer.late_threads import has_short_timeout, has_woken_receiver
 from harness.record.activity import FILE, ROW, Act
 
 

@@ -16,13 +16,13 @@ from functools import partial
 from pathlib import Path
 from weakref import WeakKeyDictionary
 
-from harness.backends.virtual.kernel.code_mappings import Image, Mapping, write_breakpoints
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.tracee import ALL_CHILDREN, SINGLESTEP, Process, Thread, Waiting, ptrace
-from harness.backends.virtual.kernel.x86_64 import ARGUMENTS, INSTRUCTION
-from harness.backends.virtual.questions import Binary, BreakpointOffsets, CoverageHit, SurveyHit
-from harness.backends.virtual.runtimes.java_agent import PROBE_HIT, JavaAgent
-from harness.backends.virtual.runtimes.record import Runtimes
+from harness.programs.virtual.kernel.code_mappings import Image, Mapping, write_breakpoints
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.tracee import ALL_CHILDREN, SINGLESTEP, Process, Thread, Waiting, ptrace
+from harness.programs.virtual.kernel.x86_64 import ARGUMENTS, INSTRUCTION
+from harness.programs.virtual.questions import Binary, BreakpointOffsets, CoverageHit, SurveyHit
+from harness.programs.virtual.runtimes.java_agent import PROBE_HIT, JavaAgent
+from harness.programs.virtual.runtimes.record import Runtimes
 
 TRAPPED = signal.SIGTRAP << 8 | 0x7F
 """The status of the ptrace stop after a breakpoint or a single step."""

@@ -9,10 +9,10 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 
-from harness.backends.virtual.kernel.scheduler import POLLING_STREAK
-from harness.backends.virtual.kernel.tracee import Thread
-from harness.backends.virtual.messages import BUSY_LOOP
-from harness.backends.virtual.tracer.supervisor import Supervisor, processor_s
+from harness.programs.virtual.kernel.scheduler import POLLING_STREAK
+from harness.programs.virtual.kernel.tracee import Thread
+from harness.programs.virtual.messages import BUSY_LOOP
+from harness.programs.virtual.tracer.supervisor import Supervisor, processor_s
 
 MIN_ROUNDS = 256
 TIMED_EVERY = 16

@@ -9,16 +9,16 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from harness.backends.virtual.disk.node_disk import DiskFile
-from harness.backends.virtual.kernel.descriptors import UNLOGGED, UNLOGGED_SUCCESS
-from harness.backends.virtual.kernel.tracee import Process, Thread, signed
-from harness.backends.virtual.kernel.x86_64 import NAMES, RESULT
-from harness.backends.virtual.messages import FOLDERS
-from harness.backends.virtual.network.links import InetSocket
-from harness.backends.virtual.network.tcp import TcpSocket
-from harness.backends.virtual.observing.previews import Previews
-from harness.redaction.masking import CONTEXT_BYTES
-from harness.redaction.secret_files import start_of
+from harness.programs.virtual.disk.node_disk import DiskFile
+from harness.programs.virtual.kernel.descriptors import UNLOGGED, UNLOGGED_SUCCESS
+from harness.programs.virtual.kernel.tracee import Process, Thread, signed
+from harness.programs.virtual.kernel.x86_64 import NAMES, RESULT
+from harness.programs.virtual.messages import FOLDERS
+from harness.programs.virtual.network.links import InetSocket
+from harness.programs.virtual.network.tcp import TcpSocket
+from harness.programs.virtual.observing.previews import Previews
+from harness.record.redaction.masking import CONTEXT_BYTES
+from harness.record.redaction.secret_files import start_of
 
 PREVIEW_BYTES = 80
 MASKED_BYTES = 16_384

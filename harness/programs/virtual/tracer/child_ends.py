@@ -3,8 +3,8 @@
 import signal
 from collections import Counter, deque
 
-from harness.backends.virtual.kernel.tracee import Process, Thread
-from harness.backends.virtual.messages import ChildEnded, ThreadEnded
+from harness.programs.virtual.kernel.tracee import Process, Thread
+from harness.programs.virtual.messages import ChildEnded, ThreadEnded
 
 MAX_PER_CODE = 200
 """For each node. Only a program with a process or thread for each request has more, and those exits are routine."""

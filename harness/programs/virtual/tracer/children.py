@@ -5,8 +5,8 @@ The parameter ``process`` is the id of one process, or the name of a program wit
 
 from collections.abc import Iterator, Mapping
 
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.tracee import Process, Thread
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.tracee import Process, Thread
 from nemesis.backend_interface import Evidence, Parameter
 from nemesis.targets.child_processes import Child
 

@@ -21,15 +21,15 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NoReturn
 
-from harness.backends.virtual.kernel.clock import ClockPages
-from harness.backends.virtual.runtimes import cpython
-from harness.backends.virtual.tracer.instructions import Instructions
-from harness.backends.virtual.tracer.node_exec import submit
-from harness.backends.virtual.tracer.operation_calls import announce
-from harness.backends.virtual.tracer.request_fate import ask_fate
-from harness.backends.virtual.tracer.tracee_setup import become_tracee
-from harness.clients import announcing, lost_connections
-from harness.ipc.syscalls import close_range, memfd_create
+from harness.host.syscalls import close_range, memfd_create
+from harness.programs.clients import announcing, lost_connections
+from harness.programs.virtual.kernel.clock import ClockPages
+from harness.programs.virtual.runtimes import cpython
+from harness.programs.virtual.tracer.instructions import Instructions
+from harness.programs.virtual.tracer.node_exec import submit
+from harness.programs.virtual.tracer.operation_calls import announce
+from harness.programs.virtual.tracer.request_fate import ask_fate
+from harness.programs.virtual.tracer.tracee_setup import become_tracee
 from harness.systems import node_exec
 from paxos_impl.ipc.seq_queue import SeqQueue
 

@@ -3,8 +3,8 @@
 import os
 import signal
 
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.tracee import ALL_CHILDREN, DETACH, RESTART_ALWAYS, ptrace
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.tracee import ALL_CHILDREN, DETACH, RESTART_ALWAYS, ptrace
 
 
 def freeze(machine: Machine) -> list[int]:

@@ -11,9 +11,9 @@ import struct
 from contextlib import suppress
 from typing import NamedTuple
 
-from harness.backends.virtual.kernel.outside_signals import signal_info
-from harness.backends.virtual.kernel.tracee import Process, Thread, bit
-from harness.backends.virtual.kernel.x86_64 import INSTRUCTION, R14, STACK, THREAD_POINTER
+from harness.programs.virtual.kernel.outside_signals import signal_info
+from harness.programs.virtual.kernel.tracee import Process, Thread, bit
+from harness.programs.virtual.kernel.x86_64 import INSTRUCTION, R14, STACK, THREAD_POINTER
 
 ACCIDENTS = (signal.SIGSEGV, signal.SIGFPE)
 """SIGABRT and SIGILL are ways to stop on purpose, and SIGBUS is how a mapped file reports a disk error."""

@@ -8,14 +8,14 @@ import random
 import re
 from collections.abc import Callable, Iterator, Mapping
 
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.tracee import Thread
-from harness.backends.virtual.network.severing import Severing
-from harness.backends.virtual.network.tcp import TcpSocket
-from harness.backends.virtual.network.tcp_segments import OPEN
-from harness.backends.virtual.network.withholding import Withholding
-from harness.backends.virtual.runtimes.go_patches import go_program
-from harness.backends.virtual.tracer.children import pause_process, stutter_process
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.tracee import Thread
+from harness.programs.virtual.network.severing import Severing
+from harness.programs.virtual.network.tcp import TcpSocket
+from harness.programs.virtual.network.tcp_segments import OPEN
+from harness.programs.virtual.network.withholding import Withholding
+from harness.programs.virtual.runtimes.go_patches import go_program
+from harness.programs.virtual.tracer.children import pause_process, stutter_process
 from nemesis.backend_interface import Evidence, Parameter
 from nemesis.faults.interference import WHOLE_PROCESS
 from nemesis.triggers.sites import CODE

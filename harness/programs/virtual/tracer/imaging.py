@@ -6,12 +6,12 @@ The node stops exactly where a trigger would stop it. That takes no virtual time
 from collections.abc import Callable, Sequence
 
 from harness.backends.disk_model.copies import stored_bytes
-from harness.backends.virtual.crash_images import DiskImage, ImageOrder, Situation
-from harness.backends.virtual.disk import images
-from harness.backends.virtual.disk.node_disk import Disk
-from harness.backends.virtual.disk.situations import Situations
-from harness.backends.virtual.kernel.scheduler import Scheduler
-from harness.backends.virtual.tracer.sandbox import Box
+from harness.programs.virtual.crash_images import DiskImage, ImageOrder, Situation
+from harness.programs.virtual.disk import images
+from harness.programs.virtual.disk.node_disk import Disk
+from harness.programs.virtual.disk.situations import Situations
+from harness.programs.virtual.kernel.scheduler import Scheduler
+from harness.programs.virtual.tracer.sandbox import Box
 
 FILES_BYTES = 24 << 20
 STEP_BYTES = 2 << 20

@@ -7,10 +7,10 @@ import ctypes
 import mmap
 from typing import Any
 
-from harness.backends.virtual.kernel import x86_64
-from harness.backends.virtual.kernel.seccomp import libc
-from harness.backends.virtual.kernel.tracee import Thread
-from harness.backends.virtual.kernel.x86_64 import INSTRUCTION, RAX, RCX, RDX
+from harness.programs.virtual.kernel import x86_64
+from harness.programs.virtual.kernel.seccomp import libc
+from harness.programs.virtual.kernel.tracee import Thread
+from harness.programs.virtual.kernel.x86_64 import INSTRUCTION, RAX, RCX, RDX
 
 _SET_TSC = 26  # PR_SET_TSC
 _RAISE_SIGSEGV = 2  # PR_TSC_SIGSEGV

@@ -17,11 +17,11 @@ from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass
 from random import Random
 
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.tracee import Thread, Waiting
-from harness.backends.virtual.kernel.x86_64 import NUMBERS
-from harness.backends.virtual.tracer.breakpoints import Breakpoints, Sites
-from harness.backends.virtual.tracer.faults import Injection
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.tracee import Thread, Waiting
+from harness.programs.virtual.kernel.x86_64 import NUMBERS
+from harness.programs.virtual.tracer.breakpoints import Breakpoints, Sites
+from harness.programs.virtual.tracer.faults import Injection
 from nemesis.backend_interface import Evidence, Parameter
 from nemesis.faults.interleave import CALL, HOLDS, PLACES, WAKE, WATCHING, named_places
 

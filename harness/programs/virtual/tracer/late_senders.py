@@ -21,15 +21,15 @@ import struct
 from collections import defaultdict
 from dataclasses import dataclass, field
 
-from harness.backends.virtual.calls import futexes
-from harness.backends.virtual.calls.descriptor_lookup import describe
-from harness.backends.virtual.kernel.descriptors import Description
-from harness.backends.virtual.kernel.semaphores import announce_releases, is_taken, named_semaphores
-from harness.backends.virtual.kernel.streams import KernelSocket, Stream, kernel_option
-from harness.backends.virtual.kernel.tracee import Thread, Waiting, signed
-from harness.backends.virtual.kernel.x86_64 import NUMBERS
-from harness.backends.virtual.tracer.late_threads import draw_delay_ns
-from harness.backends.virtual.tracer.pipe_traffic import PipeTraffic
+from harness.programs.virtual.calls import futexes
+from harness.programs.virtual.calls.descriptor_lookup import describe
+from harness.programs.virtual.kernel.descriptors import Description
+from harness.programs.virtual.kernel.semaphores import announce_releases, is_taken, named_semaphores
+from harness.programs.virtual.kernel.streams import KernelSocket, Stream, kernel_option
+from harness.programs.virtual.kernel.tracee import Thread, Waiting, signed
+from harness.programs.virtual.kernel.x86_64 import NUMBERS
+from harness.programs.virtual.tracer.late_threads import draw_delay_ns
+from harness.programs.virtual.tracer.pipe_traffic import PipeTraffic
 
 _SENDS = frozenset(NUMBERS[name] for name in ("write", "writev", "sendto", "sendmsg"))
 _READS = frozenset(NUMBERS[name] for name in ("read", "readv"))

@@ -18,10 +18,10 @@ Goroutines wake each other without a system call, so Go's threads are left alone
 
 from dataclasses import dataclass
 
-from harness.backends.virtual.calls import futexes
-from harness.backends.virtual.kernel.semaphores import named_semaphores
-from harness.backends.virtual.kernel.tracee import Process, Thread, Waiting
-from harness.backends.virtual.kernel.x86_64 import NUMBERS
+from harness.programs.virtual.calls import futexes
+from harness.programs.virtual.kernel.semaphores import named_semaphores
+from harness.programs.virtual.kernel.tracee import Process, Thread, Waiting
+from harness.programs.virtual.kernel.x86_64 import NUMBERS
 
 SWITCH_INTERVAL_NS = 5_000_000
 """A Python thread waits this long for the interpreter lock, and then asks its holder for it."""

@@ -8,14 +8,14 @@ import os
 from collections import Counter
 from contextlib import suppress
 
-from harness.backends.virtual.kernel.thread_state import states_of
-from harness.backends.virtual.kernel.tracee import ALL_CHILDREN, INTERRUPT, Thread, ptrace
-from harness.backends.virtual.kernel.x86_64 import CALL_NUMBER, INSTRUCTION, STACK
-from harness.backends.virtual.questions import CoverageHit, LoopingThread, ProcessState, ThreadState
-from harness.backends.virtual.runtimes.java_agent import is_java_launcher
-from harness.backends.virtual.runtimes.record import printable
-from harness.backends.virtual.tracer import spinning
-from harness.backends.virtual.tracer.breakpoints import Breakpoints
+from harness.programs.virtual.kernel.thread_state import states_of
+from harness.programs.virtual.kernel.tracee import ALL_CHILDREN, INTERRUPT, Thread, ptrace
+from harness.programs.virtual.kernel.x86_64 import CALL_NUMBER, INSTRUCTION, STACK
+from harness.programs.virtual.questions import CoverageHit, LoopingThread, ProcessState, ThreadState
+from harness.programs.virtual.runtimes.java_agent import is_java_launcher
+from harness.programs.virtual.runtimes.record import printable
+from harness.programs.virtual.tracer import spinning
+from harness.programs.virtual.tracer.breakpoints import Breakpoints
 
 STEPS = 10_000
 

@@ -24,7 +24,10 @@ from types import ModuleType
 from typing import Any, NoReturn
 
 from harness.backends.isolation.namespaces import die_with_parent, set_process_name, unshare_all
-from harness.backends.virtual.messages import (
+from harness.errors import Disturbed
+from harness.host import procfs
+from harness.host.syscalls import pidfd_open
+from harness.programs.virtual.messages import (
     Descriptor,
     LimitExceeded,
     Reply,
@@ -33,28 +36,25 @@ from harness.backends.virtual.messages import (
     Unsupported,
     receive_descriptor,
 )
-from harness.backends.virtual.questions import Binary, JavaClass, LoopingThread, PythonModule, Stop
-from harness.backends.virtual.runtimes.cpython import socket_module_patches
-from harness.backends.virtual.tracer.client_starter import ClientStarter
-from harness.backends.virtual.tracer.simulation import Simulation
-from harness.errors import Disturbed
-from harness.ipc import procfs
-from harness.ipc.syscalls import pidfd_open
+from harness.programs.virtual.questions import Binary, JavaClass, LoopingThread, PythonModule, Stop
+from harness.programs.virtual.runtimes.cpython import socket_module_patches
+from harness.programs.virtual.tracer.client_starter import ClientStarter
+from harness.programs.virtual.tracer.simulation import Simulation
 from harness.system_kind import core_kinds
 
 PRELOADED = (
-    "harness.backends.virtual.remote",
-    "harness.clients.processes",
+    "harness.programs.virtual.remote",
+    "harness.programs.clients.processes",
     "copy",
     "http.client",
     "tomllib",
     "json",
     "encodings.idna",
     # The core imports these lazily, and works without them.
-    "harness.backends.virtual.requests.connections",
-    "harness.clients.script",
-    "harness.systems.containers.images.cache",
-    "harness.workloads.specified.workload",
+    "harness.programs.servers.applications.connections",
+    "harness.programs.servers.specifications.scripting.script",
+    "harness.programs.servers.containers.images.cache",
+    "harness.programs.servers.specifications.workload",
 )
 MAX_SHARERS = 64
 STACK_BYTES = 8 << 20

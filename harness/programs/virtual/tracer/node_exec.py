@@ -13,17 +13,17 @@ from typing import NamedTuple
 
 from harness.backends.exits import shell_code
 from harness.backends.keyboards import Keyboards
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.seccomp import last_error, libc
-from harness.backends.virtual.kernel.tracee import EXEC_PREFIX, Process, Thread
-from harness.backends.virtual.kernel.x86_64 import NUMBERS
-from harness.backends.virtual.messages import Program
-from harness.backends.virtual.tracer.programs import fork_program, give_identity
-from harness.backends.virtual.tracer.sandbox import Box
-from harness.backends.virtual.tracer.tracee_setup import CANNOT_RUN
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.seccomp import last_error, libc
+from harness.programs.virtual.kernel.tracee import EXEC_PREFIX, Process, Thread
+from harness.programs.virtual.kernel.x86_64 import NUMBERS
+from harness.programs.virtual.messages import Program
+from harness.programs.virtual.tracer.programs import fork_program, give_identity
+from harness.programs.virtual.tracer.sandbox import Box
+from harness.programs.virtual.tracer.tracee_setup import CANNOT_RUN
 from harness.record import assertions
-from harness.systems.containers.images.accounts import find_account
 from harness.systems.node_exec import Channels, ExecRequest
+from harness.systems.root_files.accounts import find_account
 
 EXEC_CALL = NUMBERS["tuxcall"]
 

@@ -1,4 +1,4 @@
-"""Lets a client tell the tracer which operation it performs; see ``harness/clients/announcing.py``.
+"""Lets a client tell the tracer which operation it performs; see ``harness/programs/clients/announcing.py``.
 
 The client uses a system call that Linux does not implement.
 """
@@ -7,12 +7,12 @@ import ctypes
 
 import msgspec
 
-from harness.backends.virtual.kernel.descriptors import UNLOGGED_SUCCESS, Result
-from harness.backends.virtual.kernel.tracee import Thread, signed
-from harness.backends.virtual.kernel.x86_64 import NUMBERS
-from harness.clients.announcing import Announcement
-lazy from harness.backends.virtual.requests.connections import Requests
-lazy from harness.backends.virtual.requests.work import Operation, words_in
+from harness.programs.clients.announcing import Announcement
+from harness.programs.virtual.kernel.descriptors import UNLOGGED_SUCCESS, Result
+from harness.programs.virtual.kernel.tracee import Thread, signed
+from harness.programs.virtual.kernel.x86_64 import NUMBERS
+lazy from harness.programs.servers.applications.connections import Requests
+lazy from harness.programs.servers.applications.work import Operation, words_in
 
 OPERATION_CALL = NUMBERS["vserver"]
 _syscall = ctypes.PyDLL(None).syscall

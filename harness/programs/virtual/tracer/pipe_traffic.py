@@ -7,10 +7,10 @@ import os
 from collections.abc import Sequence
 from contextlib import suppress
 
-from harness.backends.virtual.calls.descriptor_lookup import describe
-from harness.backends.virtual.kernel.descriptors import Description
-from harness.backends.virtual.kernel.streams import Stream
-from harness.backends.virtual.kernel.tracee import Thread, Waiting
+from harness.programs.virtual.calls.descriptor_lookup import describe
+from harness.programs.virtual.kernel.descriptors import Description
+from harness.programs.virtual.kernel.streams import Stream
+from harness.programs.virtual.kernel.tracee import Thread, Waiting
 from nemesis.faults.partition import Cut
 from nemesis.triggers.printed_steps import Party
 

@@ -15,12 +15,12 @@ from collections import Counter
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 
-from harness.backends.virtual.calls.polling import EPOLL_WAITS, awaited_events, polled_descriptors
-from harness.backends.virtual.kernel.injected_code import NO_SHORTCUTS
-from harness.backends.virtual.kernel.scheduler import CALL_NS
-from harness.backends.virtual.kernel.streams import Stream
-from harness.backends.virtual.kernel.tracee import Process, Thread, Waiting, signed
-from harness.backends.virtual.kernel.x86_64 import NUMBERS
+from harness.programs.virtual.calls.polling import EPOLL_WAITS, awaited_events, polled_descriptors
+from harness.programs.virtual.kernel.injected_code import NO_SHORTCUTS
+from harness.programs.virtual.kernel.scheduler import CALL_NS
+from harness.programs.virtual.kernel.streams import Stream
+from harness.programs.virtual.kernel.tracee import Process, Thread, Waiting, signed
+from harness.programs.virtual.kernel.x86_64 import NUMBERS
 
 SAMPLED_EVERY = 32
 """Every so many calls, a thread is watched until it does some work. That is usually its next call."""

@@ -4,8 +4,8 @@ import re
 from collections.abc import Mapping
 from operator import itemgetter
 
-from harness.backends.virtual.kernel.scheduler import Scheduler
-from harness.backends.virtual.network.arrivals import Arrivals
+from harness.programs.virtual.kernel.scheduler import Scheduler
+from harness.programs.virtual.network.arrivals import Arrivals
 from harness.record.line_matches import matches_from
 from harness.record.log_lines import searchable_lines
 from harness.record.pattern_search import first_match

@@ -10,13 +10,13 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 
 from harness.backends.output_limit import IN_VIRTUAL_TIME, OutputLimit
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.tracee import Thread
-from harness.backends.virtual.kernel.x86_64 import NAMES
-from harness.backends.virtual.messages import BOOT_NS, LimitExceeded, Setup
-from harness.backends.virtual.tracer.supervisor import processor_s
-from harness.backends.virtual.tracer.thread_runner import CALLS_BEFORE_YIELD
-from harness.ipc.processor_time import spent_s
+from harness.host.processor_time import spent_s
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.tracee import Thread
+from harness.programs.virtual.kernel.x86_64 import NAMES
+from harness.programs.virtual.messages import BOOT_NS, LimitExceeded, Setup
+from harness.programs.virtual.tracer.supervisor import processor_s
+from harness.programs.virtual.tracer.thread_runner import CALLS_BEFORE_YIELD
 
 PER_NODE_S = 100
 PER_VIRTUAL_SECOND_S = 10

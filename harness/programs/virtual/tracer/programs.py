@@ -6,13 +6,13 @@ from collections.abc import Sequence
 from functools import partial
 
 from harness.backends.isolation.namespaces import adopt_orphans, become_user, drop_host_capabilities
-from harness.backends.virtual.calls import FILTER, observed_reads, user_calls
-from harness.backends.virtual.kernel.identity import Identity
-from harness.backends.virtual.kernel.tracee import Process
-from harness.backends.virtual.messages import Program
-from harness.backends.virtual.tracer.sandbox import Box
-from harness.backends.virtual.tracer.tracee_setup import become_tracee
-from harness.ipc.syscalls import close_range
+from harness.host.syscalls import close_range
+from harness.programs.virtual.calls import FILTER, observed_reads, user_calls
+from harness.programs.virtual.kernel.identity import Identity
+from harness.programs.virtual.kernel.tracee import Process
+from harness.programs.virtual.messages import Program
+from harness.programs.virtual.tracer.sandbox import Box
+from harness.programs.virtual.tracer.tracee_setup import become_tracee
 
 
 def fork_program(box: Box, program: Program, fds: Sequence[int], *, is_observed: bool = False) -> int:

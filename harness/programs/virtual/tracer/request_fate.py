@@ -1,4 +1,4 @@
-"""Tells a client what became of its latest request; see ``harness/clients/lost_connections.py``.
+"""Tells a client what became of its latest request; see ``harness/programs/clients/lost_connections.py``.
 
 The client asks with a system call that Linux does not implement. The call takes no virtual time and is not logged.
 """
@@ -6,10 +6,10 @@ The client asks with a system call that Linux does not implement. The call takes
 import ctypes
 import errno
 
-from harness.backends.virtual.kernel.tracee import Thread, signed
-from harness.backends.virtual.kernel.x86_64 import NUMBERS
-from harness.backends.virtual.network.tcp import TcpSocket
-from harness.clients.lost_connections import Fate
+from harness.programs.clients.lost_connections import Fate
+from harness.programs.virtual.kernel.tracee import Thread, signed
+from harness.programs.virtual.kernel.x86_64 import NUMBERS
+from harness.programs.virtual.network.tcp import TcpSocket
 
 FATE_CALL: int = NUMBERS["security"]
 SILENCE_NS = 10_000_000

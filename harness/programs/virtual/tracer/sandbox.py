@@ -16,13 +16,13 @@ from harness.backends.isolation.network import CLIENTS_ADDRESS, DEVICE, connect_
 from harness.backends.isolation.private_files import VOLATILE, make_private, mount_scratch
 from harness.backends.restored_files import Restoration
 from harness.backends.restoring_mounts import restore_files
-from harness.backends.unix_relay.places import Place
-from harness.backends.virtual.calls import host_facts
-from harness.backends.virtual.messages import CLOCK, FOLDERS, SCRATCH
+from harness.programs.unix_relay.places import Place
+from harness.programs.virtual.calls import host_facts
+from harness.programs.virtual.messages import CLOCK, FOLDERS, SCRATCH
 from harness.record import assertions
 from harness.record.unmasked_logs import private_directories
-from harness.systems.containers.images.paths import resolve_in
-from harness.systems.containers.images.root import Root
+from harness.systems.root_files.paths import resolve_in
+from harness.systems.root_files.root import Root
 
 ASSERTIONS = FOLDERS / assertions.FOLDER
 _GET_FLAGS = 0x8913  # SIOCGIFFLAGS

@@ -19,20 +19,21 @@ from harness.backends.isolation.confinement import confine
 from harness.backends.isolation.network import CLIENTS_ADDRESS
 from harness.backends.log_files import is_log_file
 from harness.backends.output import OutputLog, open_streams
-from harness.backends.unix_relay.places import Place
-from harness.backends.unix_relay.relay import UnixRelay
-from harness.backends.virtual.calls.signals import send_signal
-from harness.backends.virtual.crash_images import Situation
-from harness.backends.virtual.disk.node_disk import Disk
-from harness.backends.virtual.kernel import outside_signals
-from harness.backends.virtual.kernel.call_log import CallLog
-from harness.backends.virtual.kernel.clock import ClockPages
-from harness.backends.virtual.kernel.descriptors import LogTap, Output
-from harness.backends.virtual.kernel.limits import CHECK_EVERY_NS, check_limits, memory_used
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.scheduler import Scheduler
-from harness.backends.virtual.kernel.tracee import Process, Thread
-from harness.backends.virtual.messages import (
+from harness.errors import Disturbed
+from harness.programs.unix_relay.places import Place
+from harness.programs.unix_relay.relay import UnixRelay
+from harness.programs.virtual.calls.signals import send_signal
+from harness.programs.virtual.crash_images import Situation
+from harness.programs.virtual.disk.node_disk import Disk
+from harness.programs.virtual.kernel import outside_signals
+from harness.programs.virtual.kernel.call_log import CallLog
+from harness.programs.virtual.kernel.clock import ClockPages
+from harness.programs.virtual.kernel.descriptors import LogTap, Output
+from harness.programs.virtual.kernel.limits import CHECK_EVERY_NS, check_limits, memory_used
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.scheduler import Scheduler
+from harness.programs.virtual.kernel.tracee import Process, Thread
+from harness.programs.virtual.messages import (
     CLOCK,
     FOLDERS,
     PROCESS_ENDED,
@@ -45,44 +46,43 @@ from harness.backends.virtual.messages import (
     Program,
     Setup,
 )
-from harness.backends.virtual.network.arrivals import Arrivals
-from harness.backends.virtual.network.links import Address, Network
-from harness.backends.virtual.network.unix_links import UnixLinks
-from harness.backends.virtual.observing.log import ObservationLog
-from harness.backends.virtual.observing.observer import Observer
-from harness.backends.virtual.observing.previews import Previews
-from harness.backends.virtual.observing.stops import Stops
-from harness.backends.virtual.prepared.capture import Capture
-from harness.backends.virtual.prepared.contents import Entry, write_contents
-from harness.backends.virtual.questions import LoopingThread
-from harness.backends.virtual.runtimes.go_idle_threads import monitor_misses
-from harness.backends.virtual.tracer import faults, sandbox
-from harness.backends.virtual.tracer.activity import ActivityRecorder
-from harness.backends.virtual.tracer.breakpoints import Sites
-from harness.backends.virtual.tracer.busy_loops import BusyLoops
-from harness.backends.virtual.tracer.call_printer import CallPrinter
-from harness.backends.virtual.tracer.child_ends import ChildEnds
-from harness.backends.virtual.tracer.children import children_of
-from harness.backends.virtual.tracer.client_starter import ClientStarter
-from harness.backends.virtual.tracer.debugging import freeze
-from harness.backends.virtual.tracer.imaging import Imaging
-from harness.backends.virtual.tracer.instructions import Instructions
-from harness.backends.virtual.tracer.interleaving import interleave
-from harness.backends.virtual.tracer.loop_place import describe_looping, locate_loop
-from harness.backends.virtual.tracer.node_exec import EXEC_CALL, Execs
-from harness.backends.virtual.tracer.operation_calls import OPERATION_CALL, take_announcement
-from harness.backends.virtual.tracer.printed_steps import StepFinder
-from harness.backends.virtual.tracer.processor_limit import ProcessorLimit
-from harness.backends.virtual.tracer.programs import fork_program, give_identity
-from harness.backends.virtual.tracer.supervisor import Supervisor, processor_s
-from harness.backends.virtual.tracer.watchdog import Looping
-from harness.errors import Disturbed
+from harness.programs.virtual.network.arrivals import Arrivals
+from harness.programs.virtual.network.links import Address, Network
+from harness.programs.virtual.network.unix_links import UnixLinks
+from harness.programs.virtual.observing.log import ObservationLog
+from harness.programs.virtual.observing.observer import Observer
+from harness.programs.virtual.observing.previews import Previews
+from harness.programs.virtual.observing.stops import Stops
+from harness.programs.virtual.prepared.capture import Capture
+from harness.programs.virtual.prepared.contents import Entry, write_contents
+from harness.programs.virtual.questions import LoopingThread
+from harness.programs.virtual.runtimes.go_idle_threads import monitor_misses
+from harness.programs.virtual.tracer import faults, sandbox
+from harness.programs.virtual.tracer.activity import ActivityRecorder
+from harness.programs.virtual.tracer.breakpoints import Sites
+from harness.programs.virtual.tracer.busy_loops import BusyLoops
+from harness.programs.virtual.tracer.call_printer import CallPrinter
+from harness.programs.virtual.tracer.child_ends import ChildEnds
+from harness.programs.virtual.tracer.children import children_of
+from harness.programs.virtual.tracer.client_starter import ClientStarter
+from harness.programs.virtual.tracer.debugging import freeze
+from harness.programs.virtual.tracer.imaging import Imaging
+from harness.programs.virtual.tracer.instructions import Instructions
+from harness.programs.virtual.tracer.interleaving import interleave
+from harness.programs.virtual.tracer.loop_place import describe_looping, locate_loop
+from harness.programs.virtual.tracer.node_exec import EXEC_CALL, Execs
+from harness.programs.virtual.tracer.operation_calls import OPERATION_CALL, take_announcement
+from harness.programs.virtual.tracer.printed_steps import StepFinder
+from harness.programs.virtual.tracer.processor_limit import ProcessorLimit
+from harness.programs.virtual.tracer.programs import fork_program, give_identity
+from harness.programs.virtual.tracer.supervisor import Supervisor, processor_s
+from harness.programs.virtual.tracer.watchdog import Looping
 from harness.record import assertions
 from harness.record.contacts import Contacts
 from harness.record.file_operations import write_file_operations
+from harness.record.redaction.masking import Mask, secrets_of_program
+from harness.record.redaction.secret_files import secrets_in_texts
 from harness.record.unmasked_logs import private_directories
-from harness.redaction.masking import Mask, secrets_of_program
-from harness.redaction.secret_files import secrets_in_texts
 from nemesis.backend_interface import Evidence, Parameter
 from nemesis.faults.interference import AT_REQUEST
 from nemesis.faults.messages import CLIENTS
@@ -91,7 +91,7 @@ from nemesis.triggers.file_names import NUMBER
 from nemesis.triggers.request_steps import RequestSighting
 from nemesis.triggers.single_call import StepSighting
 from nemesis.triggers.sites import Sighting
-lazy from harness.backends.virtual.requests.connections import Requests
+lazy from harness.programs.servers.applications.connections import Requests
 
 CALLS_PER_TURN = (10**9, 10**9, 40, 5)
 """The mean number of system calls before a thread is preempted. Each run picks one value; 10**9 disables preemption."""

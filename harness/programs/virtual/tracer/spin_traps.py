@@ -7,8 +7,8 @@ count does not depend on real time. The registers matter because an interpreter 
 
 from collections import Counter
 
-from harness.backends.virtual.kernel import x86_64
-from harness.backends.virtual.kernel.tracee import Thread, ptrace
+from harness.programs.virtual.kernel import x86_64
+from harness.programs.virtual.kernel.tracee import Thread, ptrace
 
 ROUNDS_OF_SPIN = 6
 MAX_ARRIVALS = 5_000

@@ -11,9 +11,9 @@ import os
 import signal
 from collections import Counter
 
-from harness.backends.virtual.kernel import x86_64
-from harness.backends.virtual.kernel.tracee import ALL_CHILDREN, INTERRUPT, INTERRUPTED, SINGLESTEP, Thread, bit, ptrace
-from harness.backends.virtual.kernel.x86_64 import ARGUMENTS, CALL_NUMBER, INSTRUCTION, NUMBERS, RESULT
+from harness.programs.virtual.kernel import x86_64
+from harness.programs.virtual.kernel.tracee import ALL_CHILDREN, INTERRUPT, INTERRUPTED, SINGLESTEP, Thread, bit, ptrace
+from harness.programs.virtual.kernel.x86_64 import ARGUMENTS, CALL_NUMBER, INSTRUCTION, NUMBERS, RESULT
 
 SPINS = -1
 """Returned instead of the status of a ptrace stop when the thread spins."""

@@ -11,18 +11,20 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from harness.backends.virtual.calls import HANDLERS
-from harness.backends.virtual.calls.children import notify_parent_and_children
-from harness.backends.virtual.calls.descriptor_lookup import describe
-from harness.backends.virtual.calls.futexes import wake_all_shared
-from harness.backends.virtual.calls.signals import report_state
-from harness.backends.virtual.kernel import call_log, outside_signals, seccomp, tracee, x86_64
-from harness.backends.virtual.kernel.call_log import CallLog
-from harness.backends.virtual.kernel.clock import ClockPages
-from harness.backends.virtual.kernel.descriptors import Description
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.scheduler import Scheduler
-from harness.backends.virtual.kernel.tracee import (
+from harness.host import procfs
+from harness.host.syscalls import pidfd_open
+from harness.programs.virtual.calls import HANDLERS
+from harness.programs.virtual.calls.children import notify_parent_and_children
+from harness.programs.virtual.calls.descriptor_lookup import describe
+from harness.programs.virtual.calls.futexes import wake_all_shared
+from harness.programs.virtual.calls.signals import report_state
+from harness.programs.virtual.kernel import call_log, outside_signals, seccomp, tracee, x86_64
+from harness.programs.virtual.kernel.call_log import CallLog
+from harness.programs.virtual.kernel.clock import ClockPages
+from harness.programs.virtual.kernel.descriptors import Description
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.scheduler import Scheduler
+from harness.programs.virtual.kernel.tracee import (
     ALL_CHILDREN,
     CONT,
     Process,
@@ -32,20 +34,18 @@ from harness.backends.virtual.kernel.tracee import (
     ptrace,
     ptrace_event,
 )
-from harness.backends.virtual.kernel.waiting import IGNORED_BY_DEFAULT
-from harness.backends.virtual.questions import PythonModule
-from harness.backends.virtual.runtimes import go_runtime
-from harness.backends.virtual.runtimes.record import Runtimes
-from harness.backends.virtual.runtimes.shortcuts import SHORTCUT_HANDLERS
-from harness.backends.virtual.tracer import spinning
-from harness.backends.virtual.tracer.breakpoints import TRAPPED, Breakpoints
-from harness.backends.virtual.tracer.call_printer import CallPrinter
-from harness.backends.virtual.tracer.fatal_signals import FatalSignals
-from harness.backends.virtual.tracer.instructions import Instructions
-from harness.backends.virtual.tracer.thread_runner import ThreadRunner
-from harness.backends.virtual.tracer.watchdog import Watchdog
-from harness.ipc import procfs
-from harness.ipc.syscalls import pidfd_open
+from harness.programs.virtual.kernel.waiting import IGNORED_BY_DEFAULT
+from harness.programs.virtual.questions import PythonModule
+from harness.programs.virtual.runtimes import go_runtime
+from harness.programs.virtual.runtimes.record import Runtimes
+from harness.programs.virtual.runtimes.shortcuts import SHORTCUT_HANDLERS
+from harness.programs.virtual.tracer import spinning
+from harness.programs.virtual.tracer.breakpoints import TRAPPED, Breakpoints
+from harness.programs.virtual.tracer.call_printer import CallPrinter
+from harness.programs.virtual.tracer.fatal_signals import FatalSignals
+from harness.programs.virtual.tracer.instructions import Instructions
+from harness.programs.virtual.tracer.thread_runner import ThreadRunner
+from harness.programs.virtual.tracer.watchdog import Watchdog
 
 STOPPING = (signal.SIGSTOP, signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU)
 

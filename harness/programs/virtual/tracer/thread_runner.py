@@ -16,12 +16,13 @@ from collections.abc import Callable
 from types import GeneratorType
 from typing import Any
 
-from harness.backends.virtual.calls import HANDLERS, observed_reads, refuse, user_calls
-from harness.backends.virtual.kernel import outside_signals, x86_64
-from harness.backends.virtual.kernel.call_log import NO_RESULT, SPIN, CallLog
-from harness.backends.virtual.kernel.clock import ClockPages
-from harness.backends.virtual.kernel.descriptors import UNLOGGED, UNLOGGED_SUCCESS
-from harness.backends.virtual.kernel.injected_code import (
+from harness.errors import Disturbed
+from harness.programs.virtual.calls import HANDLERS, observed_reads, refuse, user_calls
+from harness.programs.virtual.kernel import outside_signals, x86_64
+from harness.programs.virtual.kernel.call_log import NO_RESULT, SPIN, CallLog
+from harness.programs.virtual.kernel.clock import ClockPages
+from harness.programs.virtual.kernel.descriptors import UNLOGGED, UNLOGGED_SUCCESS
+from harness.programs.virtual.kernel.injected_code import (
     DEFERRABLE_CALLS,
     DEFERRED_BYTES,
     MONOTONIC_OFFSET,
@@ -30,9 +31,9 @@ from harness.backends.virtual.kernel.injected_code import (
     SLICE_END,
     WALL_OFFSET,
 )
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.scheduler import CALL_NS, Scheduler
-from harness.backends.virtual.kernel.seccomp import (
+from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.scheduler import CALL_NS, Scheduler
+from harness.programs.virtual.kernel.seccomp import (
     CONTINUE,
     EMPTY,
     NOTIFICATION,
@@ -41,17 +42,16 @@ from harness.backends.virtual.kernel.seccomp import (
     SEND,
     interruptible_ioctl,
 )
-from harness.backends.virtual.kernel.tracee import ALL_CHILDREN, CONT, Thread, Waiting, ptrace
-from harness.backends.virtual.runtimes.shortcuts import complete_deferred
-from harness.backends.virtual.tracer import spinning
-from harness.backends.virtual.tracer.breakpoints import HANDLED, TRAPPED, Breakpoints
-from harness.backends.virtual.tracer.late_senders import LateSenders
-from harness.backends.virtual.tracer.late_threads import LateThreads
-from harness.backends.virtual.tracer.pollers import Pollers
-from harness.backends.virtual.tracer.request_fate import FATE_CALL, answer_fate
-from harness.backends.virtual.tracer.spin_traps import SpinTraps
-from harness.backends.virtual.tracer.watchdog import Watchdog
-from harness.errors import Disturbed
+from harness.programs.virtual.kernel.tracee import ALL_CHILDREN, CONT, Thread, Waiting, ptrace
+from harness.programs.virtual.runtimes.shortcuts import complete_deferred
+from harness.programs.virtual.tracer import spinning
+from harness.programs.virtual.tracer.breakpoints import HANDLED, TRAPPED, Breakpoints
+from harness.programs.virtual.tracer.late_senders import LateSenders
+from harness.programs.virtual.tracer.late_threads import LateThreads
+from harness.programs.virtual.tracer.pollers import Pollers
+from harness.programs.virtual.tracer.request_fate import FATE_CALL, answer_fate
+from harness.programs.virtual.tracer.spin_traps import SpinTraps
+from harness.programs.virtual.tracer.watchdog import Watchdog
 
 SLICE_NS = 100_000
 """A thread that only reads the clock for this long is made to yield."""

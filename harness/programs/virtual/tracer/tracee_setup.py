@@ -7,9 +7,9 @@ import traceback
 from collections.abc import Callable, Sequence
 from typing import NoReturn
 
-from harness.backends.virtual.calls import FILTER
-from harness.backends.virtual.kernel import seccomp, x86_64
-from harness.backends.virtual.tracer.instructions import native_function
+from harness.programs.virtual.calls import FILTER
+from harness.programs.virtual.kernel import seccomp, x86_64
+from harness.programs.virtual.tracer.instructions import native_function
 
 CANNOT_RUN = 127
 """The exit code of a process whose setup has failed."""

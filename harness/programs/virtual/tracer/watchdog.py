@@ -17,14 +17,14 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import NoReturn
 
-from harness.backends.virtual.kernel import outside_signals
-from harness.backends.virtual.kernel.limits import check_limits
-from harness.backends.virtual.kernel.tracee import Thread
-from harness.backends.virtual.kernel.x86_64 import NAMES, NUMBERS
-from harness.backends.virtual.messages import Unsupported
-from harness.backends.virtual.runtimes.java_agent import is_java_launcher
-from harness.backends.virtual.runtimes.record import Runtimes
-from harness.ipc import procfs
+from harness.host import procfs
+from harness.programs.virtual.kernel import outside_signals
+from harness.programs.virtual.kernel.limits import check_limits
+from harness.programs.virtual.kernel.tracee import Thread
+from harness.programs.virtual.kernel.x86_64 import NAMES, NUMBERS
+from harness.programs.virtual.messages import Unsupported
+from harness.programs.virtual.runtimes.java_agent import is_java_launcher
+from harness.programs.virtual.runtimes.record import Runtimes
 from harness.text.times import planned_span, span
 
 TICK_S = 0.02

@@ -15,11 +15,11 @@ from pathlib import Path, PurePath
 from types import FunctionType, ModuleType
 from typing import Any
 
-from harness.own_code.calls import UserCodeError, call
-from harness.own_code.modules import resolved
 from harness.regression.build_files import is_installed
 from harness.runs.opened_files import is_users_file
 from harness.systems.loading.imported_files import imported_files, imports_in
+from harness.systems.own_code.calls import UserCodeError, call
+from harness.systems.own_code.modules import resolved
 
 _MAX_DEPTH = 12
 _ONLY_NAMES = ("name", "about")

@@ -7,7 +7,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from harness.errors import UserError
-from harness.findings.known import Known, parse_known
+from harness.failures.findings.known import Known, parse_known
 from harness.regression.change import Change
 from harness.regression.repository import Commit, Repository
 from harness.regression.result import Narrowing

@@ -7,8 +7,7 @@ import math
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from harness.consistency_levels import EVENTUAL, ISOLATION, LEVELS, LINEARIZABLE, SEQUENTIAL, SESSION
-from harness.own_files import is_own_file
+from harness.checkers.consistency_levels import EVENTUAL, ISOLATION, LEVELS, LINEARIZABLE, SEQUENTIAL, SESSION
 from harness.regression.system.scope import aspects, patterns
 from harness.regression.system.scope.aspects import Aspect, Evidence, Loss, names_in
 from harness.regression.system.scope.fingerprint import detailed_fingerprint, fingerprint
@@ -16,6 +15,7 @@ from harness.regression.system.scope.roles import per_role
 from harness.system_kind import CLIENT_HOOKS, base_class_of
 from harness.systems.loading import hooks
 from harness.systems.loading.declared import checker_name, quorums_of
+from harness.systems.own_code.own_files import is_own_file
 from harness.systems.settings import Between, OneOf
 from harness.systems.system import Cluster, System, defines_digest, defines_leader, offers, replaces_nodes
 from harness.workloads.catalogue import find_workload

@@ -11,8 +11,8 @@ import pytest
 from harness.backends.isolation import private_files
 from harness.backends.isolation.namespaces import Space, enter_user_namespace, mount, unshare
 from harness.backends.isolation.private_files import BOOT_ID, boot_id, make_private, mount_scratch
-from tests.harness.backends.boxes.disk.conftest import fork, inside
-from tests.harness.backends.boxes.disk.test_operations import refused
+from tests.harness.programs.boxes.disk.conftest import fork, inside
+from tests.harness.programs.boxes.disk.test_operations import refused
 
 FILES = (
     "/var/top",

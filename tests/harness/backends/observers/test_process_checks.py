@@ -11,7 +11,7 @@ import pytest
 
 from harness.backends.observers import processes
 from harness.backends.observers.watch import Counted, Watch
-from harness.ipc import procfs
+from harness.host import procfs
 from harness.paxos.backends.processes import device_checks
 from nemesis.faults import Fault, fault_params
 from nemesis.faults.evidence import CONTRADICTED, NOT_OBSERVED, OVERSHADOWED_BY

@@ -6,11 +6,11 @@ from contextlib import closing
 import psutil
 import pytest
 
-from harness.backends.boxes.backend import BoxesBackend
-from harness.backends.maelstrom.backend import MaelstromBackend
 from harness.backends.observers import processes
 from harness.backends.probe.abilities import why_no_boxes
+from harness.foreign.maelstrom.backend.backend import MaelstromBackend
 from harness.paxos.backends.processes.backend import ProcessesBackend
+from harness.programs.boxes.backend import BoxesBackend
 from harness.record.rows import FaultEvent, joint_evidence
 from harness.runs.system_plan import PlanOptions, base_plan
 from nemesis.faults import KINDS, Fault
@@ -19,8 +19,8 @@ from nemesis.plan import SECOND, Cluster, Plan
 from nemesis.scheduling.retrying_scheduler import RetryingScheduler
 from nemesis.scheduling.scheduler import Scheduler
 from nemesis.strategies.torture import TIMING
-from tests.harness.backends.boxes.conftest import Echo
-from tests.harness.maelstrom.test_maelstrom import NODE
+from tests.harness.foreign.maelstrom.test_maelstrom import NODE
+from tests.harness.programs.boxes.conftest import Echo
 from tests.processes import wait_until
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="reads /proc")

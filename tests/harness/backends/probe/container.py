@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 
 from harness.backends.isolation.namespaces import Mount, mount, set_read_only
-from harness.backends.virtual.kernel.x86_64 import NUMBERS
+from harness.programs.virtual.kernel.x86_64 import NUMBERS
 
 LOAD_NUMBER, JUMP_IF_EQUAL, RETURN = 0x20, 0x15, 0x06
 ALLOW, FAIL_WITH = 0x7FFF0000, 0x50000

@@ -11,12 +11,12 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from harness.backends.boxes.backend import unsupported
 from harness.backends.contract import CannotRun
 from harness.backends.probe import abilities as probe
 from harness.backends.probe import advice
 from harness.backends.probe.abilities import Abilities
 from harness.backends.python_command import ROOT
+from harness.programs.boxes.backend import unsupported
 
 OPTIONS = [
     "--security-opt seccomp=unconfined",

@@ -19,10 +19,10 @@ from typing import NamedTuple
 
 import psutil
 
-from harness.backends.virtual.tracer_handle import stop_launchers
-from harness.cli import main
+from harness.commands.cli import main
 from harness.failures.reproducing.backend_choice import search_backend
 from harness.failures.reproducing.runner import runner_for
+from harness.programs.virtual.tracer_handle import stop_launchers
 from harness.record.campaign_database import RESULT, read_document
 from harness.stored.plans import load_plan
 from tests.harness.campaigns.accidents import kinds

@@ -10,10 +10,10 @@ from typing import NamedTuple
 import pytest
 
 import harness
-from harness import cli
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.profiling.catalogue import selected_cells
-from harness.profiling.profiler import Profiler
+from harness.campaigns.profiling.catalogue import selected_cells
+from harness.campaigns.profiling.profiler import Profiler
+from harness.commands import cli
 from harness.record.profile import HEALTHY, QUEUED_PER_CLIENT, Cell
 from harness.record.results import read_results
 from harness.record.rows import RecordedRun

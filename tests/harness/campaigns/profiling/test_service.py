@@ -1,6 +1,6 @@
 """The figures of a profile, from operations whose times are known."""
 
-from harness.profiling.service import Due, service_of
+from harness.campaigns.profiling.service import Due, service_of
 
 MS = 1_000_000
 HOLD_NS = 10_000 * MS

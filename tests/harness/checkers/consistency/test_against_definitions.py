@@ -7,10 +7,10 @@ from itertools import chain, combinations, permutations, product
 import pytest
 from msgspec.structs import replace
 
+from harness.checkers.consistency_levels import WEAK
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op
-from harness.consistency_levels import WEAK
 
 HISTORIES = [250, pytest.param(5000, marks=pytest.mark.nightly)]
 INITIAL = Op(-1, None, "write", None, None, None, -2, -1)

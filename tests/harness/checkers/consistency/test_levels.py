@@ -3,11 +3,11 @@
 import pytest
 
 from harness.checkers.consistency.check import weaker_levels
-from harness.checkers.histories.files import check_file
+from harness.checkers.consistency_levels import WEAK
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op
-from harness.consistency_levels import WEAK
+from harness.foreign.histories.files import check_file
 
 
 def history(text, final_from=NEVER, **more):

@@ -5,7 +5,7 @@ from string import Template
 from textwrap import dedent
 from typing import NamedTuple
 
-from harness.checkers.histories.events import ALIASES, KNOWN_FUNCTIONS
+from harness.foreign.histories.events import ALIASES, KNOWN_FUNCTIONS
 
 WORDS = ["true", "false", "failed", "timeout", "error", "ok", "value", "key", "result", "None", "ANY", "read", "write"]
 OPERATIONS = sorted(

@@ -8,8 +8,7 @@ import pytest
 import harness
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.errors import UserError
-from harness.own_files import load_class
-from tests.harness.checkers.histories.test_own_models import FORMATS, write_history
+from harness.systems.own_code.own_files import load_class
 from tests.harness.checkers.indifference.programs import (
     MODEL,
     PROGRAMS,
@@ -19,7 +18,8 @@ from tests.harness.checkers.indifference.programs import (
     random_wording,
     source,
 )
-from tests.harness.workloads.specified.simulated import check, history_of
+from tests.harness.foreign.histories.test_own_models import FORMATS, write_history
+from tests.harness.programs.servers.specifications.simulated import check, history_of
 
 SEEDS = [pytest.param(range(40), id="few"), pytest.param(range(40, 600), id="many", marks=pytest.mark.nightly)]
 VERDICTS = {True: "PASS", False: "FAIL"}

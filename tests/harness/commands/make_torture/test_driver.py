@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 
 from harness.campaigns.explainer import Explainer
-from harness.cli import main
+from harness.commands.cli import main
+from harness.commands.make_torture import driver
+from harness.commands.make_torture.outcome import Outcome, add_evidence
+from harness.commands.make_torture.page import write_summary
+from harness.commands.make_torture.parts import configured_parts
 from harness.errors import UserError
-from harness.make_torture import driver
-from harness.make_torture.outcome import Outcome, add_evidence
-from harness.make_torture.page import write_summary
-from harness.make_torture.parts import configured_parts
 from reports.pages.templating import with_code
 from tests.screen import Screen
 
@@ -27,7 +27,9 @@ def words(orders=ORDERS, run=RUN, roles=RUN, simulate=SIMULATE):
 
 
 def on_screen(folder, **options):
-    return Screen([sys.executable, "-m", "harness.make_torture", "--seed", 1, "--", *words(**options)], cwd=folder)
+    return Screen(
+        [sys.executable, "-m", "harness.commands.make_torture", "--seed", 1, "--", *words(**options)], cwd=folder
+    )
 
 
 def test_wrong_option_is_refused_before_any_part_runs():

@@ -6,9 +6,9 @@ from itertools import pairwise
 import pytest
 from msgspec.structs import replace
 
-from harness.make_torture.leader_costs import leader_costs
-from harness.make_torture.outcome import Outcome
-from harness.make_torture.screen import result_screen
+from harness.commands.make_torture.leader_costs import leader_costs
+from harness.commands.make_torture.outcome import Outcome
+from harness.commands.make_torture.screen import result_screen
 from harness.paxos.simulated_run import write_simulated_run
 from harness.record.periods import total_ns
 from harness.record.rows import RecordedRun

@@ -16,8 +16,8 @@ pytestmark = pytest.mark.skipif(not shutil.which("make"), reason="needs make")
     [
         ("my paxos.py", [], "--system my paxos.py", False),
         ("Linux", ["SYSTEM=etcd"], "--system etcd", False),
-        ("Linux", [], "harness.make_torture", True),
-        ("", [], "harness.make_torture", False),
+        ("Linux", [], "harness.commands.make_torture", True),
+        ("", [], "harness.commands.make_torture", False),
     ],
 )
 def test_system_in_the_environment_is_used_or_reported_as_ignored(tmp_path, variable, arguments, tested, is_ignored):

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 from rich.cells import chop_cells
 
-from harness.make_torture.leader_costs import LEADER_FAULTS, Cost
-from harness.make_torture.outcome import Outcome, outcome_of_run
-from harness.make_torture.parts import PARTS
-from harness.make_torture.screen import STATUSES, result_screen
+from harness.commands.make_torture.leader_costs import LEADER_FAULTS, Cost
+from harness.commands.make_torture.outcome import Outcome, outcome_of_run
+from harness.commands.make_torture.parts import PARTS
+from harness.commands.make_torture.screen import STATUSES, result_screen
 from harness.paxos.simulated_run import write_simulated_run
 from harness.record.situations import SituationLine
 from harness.runs.result import RunResult

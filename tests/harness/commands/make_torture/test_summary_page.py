@@ -11,14 +11,14 @@ import pytest
 from PIL import Image
 from PIL.PngImagePlugin import PngInfo
 
-from harness.make_torture.outcome import Outcome, add_evidence
-from harness.make_torture.page import write_summary
-from harness.make_torture.screen import STATUSES
-from harness.ownership import NotReplaced
+from harness.commands.make_torture.outcome import Outcome, add_evidence
+from harness.commands.make_torture.page import write_summary
+from harness.commands.make_torture.screen import STATUSES
+from harness.host.ownership import NotReplaced
 from harness.record.results import SHRINK_FACTS, SHRUNK_RUN, read_results
 from reports.figures.picture_header import HEADER_ROWS
 from reports.text.failure import statement
-from tests.harness.make_torture.test_result_screen import crowded_outcomes
+from tests.harness.commands.make_torture.test_result_screen import crowded_outcomes
 from tests.reports.conftest import write_run
 
 

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.cli import main
+from harness.commands.cli import main
 from harness.devtools.known_bugs.releases import side as sides
 from harness.devtools.known_bugs.releases.benchmark import Benchmark
 from harness.devtools.known_bugs.releases.catalogue import Release

@@ -12,15 +12,15 @@ from msgspec.structs import replace
 import harness
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.errors import UserError
-from harness.failures.bundles.image_archive import image_archive
 from harness.failures.bundles.publishing import STARTS
+from harness.programs.servers.containers.image_archive import image_archive
+from harness.programs.servers.containers.images.cache import obtain
 from harness.record.explanation import write_explanation
 from harness.runs.bundle_file import unpack_bundle
 from harness.runs.execute import execute
 from harness.runs.plan_file import read_plan
 from harness.runs.system_plan import PlanOptions, plan_for
 from harness.runs.variables import HIDDEN, variables_of_run
-from harness.systems.containers.images.cache import obtain
 from harness.systems.loading.find import named
 from nemesis.plan import Plan, Plant, encode_plan
 from nemesis.plan.reproducer import Reproducer, Symptom

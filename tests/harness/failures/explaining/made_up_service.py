@@ -9,7 +9,7 @@ from harness.failures.explaining.replies import with_replies
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.subject import subject_of
 from harness.record.observations import FileCall, Lifecycle, Message, Print, Receipt
-from tests.harness.checkers.blackbox.recordings import NODES, Run
+from tests.harness.programs.checks.recordings import NODES, Run
 
 KEYS = ("r1", "r2", "r3")
 STEP_S = 0.05

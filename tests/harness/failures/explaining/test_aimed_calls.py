@@ -12,8 +12,8 @@ from harness.failures.reproducing.shrinking.excerpt import FailedRun
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Plan
 from nemesis.triggers.single_call import aimed
-from tests.harness.backends.virtual.test_early_end import SYSTEM
 from tests.harness.failures.explaining.recording import record
+from tests.harness.programs.virtual.test_early_end import SYSTEM
 
 SERVER = """
 import _socket, os

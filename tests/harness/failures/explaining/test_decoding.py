@@ -18,15 +18,15 @@ from hyperframe.frame import DataFrame, HeadersFrame, PingFrame, SettingsFrame
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from harness.consensus.explaining.conversation import sends_in
 from harness.failures.explaining.decoding import http
 from harness.failures.explaining.decoding.framing import Marker, decode
 from harness.failures.explaining.decoding.kinds import kind_of_values
 from harness.failures.explaining.decoding.rendering import render
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.payloads import Payloads
+from harness.programs.consensus.explaining.conversation import sends_in
 from harness.record.observations import Message, Secrets
-from harness.redaction.masking import Mask
+from harness.record.redaction.masking import Mask
 from tests.any_text import any_text
 
 SECRET = "k9/Zx7é-Qw3pL0vB2nM"

@@ -6,7 +6,7 @@ from harness.failures.explaining.deviations import add_own_lines, compare_learni
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.subject import subject_of
-from tests.harness.checkers.blackbox.recordings import NODES, Run
+from tests.harness.programs.checks.recordings import NODES, Run
 
 DIGEST = "def digest(self, node, cluster): ..."
 AGREEMENT = r"agreement = {'entry': r'applied (?P<key>\d+): (?P<value>.*)'}"

@@ -4,9 +4,9 @@ import pytest
 
 from harness.checkers.recording import Recording
 from harness.failures.explaining.subject import subject_of, with_blamed_calls
-from harness.findings.symptoms import failures_in
-from tests.harness.checkers.blackbox.recordings import Run
-from tests.harness.workloads.specified import specifications
+from harness.failures.findings.symptoms import failures_in
+from tests.harness.programs.checks.recordings import Run
+from tests.harness.programs.servers.specifications import specifications
 
 
 @pytest.fixture

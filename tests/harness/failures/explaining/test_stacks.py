@@ -13,14 +13,14 @@ import msgspec
 import pytest
 
 import harness
-from harness.backends.virtual.stacks import tools
 from harness.failures.explaining import replayer
+from harness.programs.virtual.stacks import tools
 from harness.record.observations import Watch
 from harness.record.store import read_environment
 from harness.stored.plans import load_plan
 from reports.text.explanation import explanation_text
 from tests.harness.failures.explaining.recording import record
-from tests.harness.systems.containers.images.building import docker_archive, entry, tar
+from tests.harness.programs.servers.containers.images.building import docker_archive, entry, tar
 
 SERVERS = Path(__file__).with_name("lock_leak")
 SYNC_ERROR = {"kind": "sync_error", "target": "agent:n1", "at": "300ms", "duration": "500ms"}

@@ -6,8 +6,6 @@ import pytest
 
 from harness.checkers.anomalies.mistake_kinds import Kind
 from harness.checkers.recording import Op
-from harness.consensus.explaining.dispute import Dispute, Print
-from harness.consensus.explaining.setbacks import Setbacks
 from harness.failures.explaining.deviations import compare_learning
 from harness.failures.explaining.learning import Entry
 from harness.failures.explaining.misdirected import other_before_reply
@@ -15,10 +13,12 @@ from harness.failures.explaining.placing import Placing
 from harness.failures.explaining.refusals import find_refusal
 from harness.failures.explaining.replies import with_real_senders
 from harness.failures.explaining.through_log import follow_through_log
+from harness.programs.consensus.explaining.dispute import Dispute, Print
+from harness.programs.consensus.explaining.setbacks import Setbacks
 from harness.record.log_lines import LogLine
 from harness.record.results import DIAGNOSIS
-from tests.harness.checkers.blackbox.recordings import NODES
 from tests.harness.failures.explaining.made_up_service import Service
+from tests.harness.programs.checks.recordings import NODES
 
 pytestmark = pytest.mark.sampled
 MAJORITY = ("n1", "n2")

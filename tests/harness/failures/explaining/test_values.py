@@ -8,8 +8,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.backends.disk_model.volume import Volume
-from harness.backends.virtual.observing.copies import Copies
-from harness.backends.virtual.observing.values import ValueFinder
+from harness.programs.virtual.observing.copies import Copies
+from harness.programs.virtual.observing.values import ValueFinder
 from harness.record.observations import Copy
 
 VALUE = "v0417"

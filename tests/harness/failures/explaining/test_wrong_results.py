@@ -6,11 +6,11 @@ from types import SimpleNamespace
 import pytest
 
 import harness
-from harness.backends.virtual.stacks.tools import PY_SPY
-from harness.checkers.linearizability.specified.discrepancy import discrepancy
 from harness.checkers.recording import Op
 from harness.failures.explaining.replies import has_sent_result, reply_to
 from harness.failures.explaining.subject import Reply
+from harness.programs.servers.specifications.checking.discrepancy import discrepancy
+from harness.programs.virtual.stacks.tools import PY_SPY
 from tests.harness.failures.explaining import redirecting
 from tests.harness.failures.explaining.recording import record
 from tests.harness.failures.explaining.test_dependence import MS, message, scene_of

@@ -7,10 +7,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from harness.findings import python_tracebacks, uncaught_errors
-from harness.findings.error_lines import error_at
-from harness.findings.symptoms import is_same
-from tests.harness.findings.test_real_crashes import checked
+from harness.failures.findings import python_tracebacks, uncaught_errors
+from harness.failures.findings.error_lines import error_at
+from harness.failures.findings.symptoms import is_same
+from tests.harness.failures.findings.test_real_crashes import checked
 
 
 class LogDamaged(Exception):

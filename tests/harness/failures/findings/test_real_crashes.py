@@ -14,11 +14,11 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from harness.checkers.blackbox import crashes
-from harness.findings.known import Known, add_known, read_known
-from harness.findings.symptoms import failures_in, is_same, is_similar
+from harness.failures.findings.known import Known, add_known, read_known
+from harness.failures.findings.symptoms import failures_in, is_same, is_similar
+from harness.programs.checks import crashes
 from nemesis.plan.reproducer import Symptom
-from tests.harness.checkers.blackbox.recordings import ZERO_NS, Run
+from tests.harness.programs.checks.recordings import ZERO_NS, Run
 
 CRASHES = Path(__file__).with_name("crashes")
 LANGUAGES = ("go", "c", "rust", "java", "python")

@@ -9,10 +9,10 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from harness import UserError
-from harness.findings.crash_output import is_generic
-from harness.findings.known import Known, add_known, broad_entry_warnings, read_known
-from harness.findings.signature import Signature, Step, cause_of
-from harness.findings.symptoms import failures_in, is_same
+from harness.failures.findings.crash_output import is_generic
+from harness.failures.findings.known import Known, add_known, broad_entry_warnings, read_known
+from harness.failures.findings.signature import Signature, Step, cause_of
+from harness.failures.findings.symptoms import failures_in, is_same
 from harness.record.results import Violation
 from harness.text.masking import masked
 from nemesis.plan import SECOND

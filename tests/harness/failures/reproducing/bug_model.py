@@ -6,9 +6,9 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from harness.failures.findings.symptoms import CRASH, WRONG_DATA, Failure
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import Anchor, Attempt, Begun
-from harness.findings.symptoms import CRASH, WRONG_DATA, Failure
 from harness.record.results import Verdict, Violation
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Cluster, Plan, SystemUsed, encode_plan

@@ -23,9 +23,9 @@ from harness.failures.reproducing.shrinking.runs import ShrinkRuns
 from harness.failures.reproducing.shrinking.shrinker import Shrinker
 from harness.record.results import Verdict, Violation
 from harness.runs.system_plan import PlanOptions, base_plan
+from harness.runs.workers.own_process import call_in_own_process
+from harness.runs.workers.pool import WorkerDied, local_executor
 from harness.stored.plans import load_plan
-from harness.workers.own_process import call_in_own_process
-from harness.workers.pool import WorkerDied, local_executor
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Plan, decode_plan, encode_plan
 

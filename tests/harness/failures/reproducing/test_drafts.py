@@ -8,12 +8,12 @@ from msgspec import structs
 from harness.examples.tickets import Concert
 from harness.failures.reproducing.runner import Attempt, Begun
 from harness.failures.reproducing.shrinking.excerpt import FailedRun
-from harness.failures.reproducing.shrinking.scripting.draft import Aim, Draft, Overlaps, Source
-from harness.failures.reproducing.shrinking.scripting.guesses import local_drafts
-from harness.failures.reproducing.shrinking.scripting.origins import find_origins
-from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall
-from harness.workloads.specified.description import describe
-from harness.workloads.specified.scripted import mismatches, request_of
+from harness.programs.servers.specifications.description import describe
+from harness.programs.servers.specifications.scripted import mismatches, request_of
+from harness.programs.servers.specifications.scripting.draft import Aim, Draft, Overlaps, Source
+from harness.programs.servers.specifications.scripting.guesses import local_drafts
+from harness.programs.servers.specifications.scripting.origins import find_origins
+from harness.programs.servers.specifications.scripting.transcript import RecordedCall
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, SystemUsed, validate
 from nemesis.plan.client_script import Call

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
+from harness.failures.findings.signature import Step
 from harness.failures.reproducing.causes import suspected_cause
 from harness.failures.reproducing.runner import Attempt
 from harness.failures.reproducing.shrinking.clock import ShrinkClock
@@ -15,7 +16,6 @@ from harness.failures.reproducing.shrinking.goal import Goal
 from harness.failures.reproducing.shrinking.rate_comparison import Sample, chance_of_lead, fails_more_often
 from harness.failures.reproducing.shrinking.runs import ShrinkRuns
 from harness.failures.reproducing.shrinking.shrinker import Shrinker
-from harness.findings.signature import Step
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Plan, Workload
 from tests.harness.failures.reproducing.bug_model import BugModel, plan_of

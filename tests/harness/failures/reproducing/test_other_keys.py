@@ -5,13 +5,13 @@ from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any, cast
 
-from harness.failures.reproducing.shrinking.scripting.draft import Draft
-from harness.failures.reproducing.shrinking.scripting.guesses import first_drafts
-from harness.failures.reproducing.shrinking.scripting.origins import find_origins
-from harness.failures.reproducing.shrinking.scripting.reducer import CallReducer
-from harness.failures.reproducing.shrinking.scripting.shared_ids import sharing_ids
-from harness.failures.reproducing.shrinking.scripting.steps import MAX_STEPS, steps_in
-from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall, Transcript
+from harness.programs.servers.specifications.scripting.draft import Draft
+from harness.programs.servers.specifications.scripting.guesses import first_drafts
+from harness.programs.servers.specifications.scripting.origins import find_origins
+from harness.programs.servers.specifications.scripting.reducer import CallReducer
+from harness.programs.servers.specifications.scripting.shared_ids import sharing_ids
+from harness.programs.servers.specifications.scripting.steps import MAX_STEPS, steps_in
+from harness.programs.servers.specifications.scripting.transcript import RecordedCall, Transcript
 from nemesis.plan import Plan
 from tests.harness.failures.reproducing.test_drafts import ANN, BUYERS, CONCERT, QUERIES, recorded, whole_draft
 

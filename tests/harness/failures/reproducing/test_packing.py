@@ -7,6 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from harness.backends.probe.abilities import why_no_virtual_time
+from harness.failures.findings.symptoms import Failure
 from harness.failures.reproducing.odds import TARGET_CHANCE, chance_of_passing, prefers_packs
 from harness.failures.reproducing.packing import can_pack, pack_of
 from harness.failures.reproducing.retest import MAX_RUNS, Retest
@@ -16,7 +17,6 @@ from harness.failures.reproducing.shrinking.runs import ShrinkRuns
 from harness.failures.reproducing.shrinking.shrinker import Shrinker
 from harness.failures.reproducing.shrinking.tactics import BlackBoxTactics
 from harness.failures.reproducing.trials import Trials
-from harness.findings.symptoms import Failure
 from harness.record.results import Verdict
 from harness.runs.system_plan import PlanOptions, base_plan
 from nemesis.faults import Fault

@@ -21,8 +21,8 @@ from harness.failures.reproducing.pinning.pins import Pins
 from harness.failures.reproducing.pinning.start import on_one_build
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import Attempt
+from harness.record.redaction.secret_files import likely_secret_files, secrets_in_files
 from harness.record.results import Verdict
-from harness.redaction.secret_files import likely_secret_files, secrets_in_files
 from harness.runs.opened_files import SOUGHT, opened_files
 from harness.stored.plans import load_plan
 from tests.harness.failures.reproducing.bug_model import BugModel, plan_of

@@ -3,13 +3,13 @@
 import pytest
 from msgspec.structs import replace
 
+from harness.failures.findings.symptoms import Failure
 from harness.failures.reproducing.reach import reach_of
 from harness.failures.reproducing.retest import Retest, chance_of_passing
 from harness.failures.reproducing.runner import Attempt, Begun
 from harness.failures.reproducing.trials import Trials
 from harness.failures.reproducing.variations import PATIENCE, Paced, Variations
 from harness.failures.reproducing.waits import waits_of
-from harness.findings.symptoms import Failure
 from harness.record.results import Verdict
 from harness.regression.bisecting.systems import _run_each_timing
 from nemesis.faults import Fault

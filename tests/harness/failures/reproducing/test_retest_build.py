@@ -12,13 +12,13 @@ from msgspec.structs import replace
 import harness
 from harness.api.listener import Interrupted, Listener
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.backends.virtual.fingerprint import file_hashes
 from harness.campaigns.retester import on_todays_system, without_drawn_settings
 from harness.errors import UserError
 from harness.examples import my_store
 from harness.failures.reproducing.changes import Changes
 from harness.failures.reproducing.failing_build import build_of
 from harness.failures.reproducing.runner import Attempt
+from harness.programs.virtual.fingerprint import file_hashes
 from harness.runs.system_plan import PlanOptions, base_plan, plan_for
 from harness.systems.loading.from_plan import system_of
 from nemesis.plan import encode_plan

@@ -14,10 +14,10 @@ from harness.failures.reproducing.runner import Attempt
 from harness.failures.reproducing.shrinking.output import regression_test, write_shrunk
 from harness.failures.reproducing.shrinking.result import ShrinkResult
 from harness.failures.reproducing.shrinking.shrinker import shrink
+from harness.host.time_limit import Hang
 from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation, simulate
 from harness.paxos.shrinking import SimulatorTactics, _trigger_candidates
 from harness.stored.plans import load_plan
-from harness.time_limit import Hang
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Cluster, Plan, Plant, Workload
 from paxos_impl.mutants.registry import find, hash_of

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
+from harness.failures.findings.symptoms import Failure
 from harness.failures.reproducing.ongoing import ongoing_runs, reporting
 from harness.failures.reproducing.runner import Attempt
 from harness.failures.reproducing.shrinking import clock
@@ -15,10 +16,9 @@ from harness.failures.reproducing.shrinking.clock import ShrinkClock
 from harness.failures.reproducing.shrinking.goal import Goal
 from harness.failures.reproducing.shrinking.runs import ShrinkRuns
 from harness.failures.reproducing.shrinking.shrinker import Shrinker
-from harness.findings.symptoms import Failure
 from harness.record.results import Verdict
 from harness.runs.progress import Status
-from harness.workers.deadline import OutOfTime, deadline
+from harness.runs.workers.deadline import OutOfTime, deadline
 from nemesis.plan import SECOND
 from tests.harness.failures.reproducing.bug_model import LOST, BugModel, plan_of
 

@@ -4,7 +4,7 @@ import itertools
 
 import pytest
 
-from harness.checkers.histories.files import check_file
+from harness.foreign.histories.files import check_file
 from harness.record.results import Verdict
 
 

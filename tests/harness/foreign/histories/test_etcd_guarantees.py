@@ -6,9 +6,9 @@ import shutil
 
 import pytest
 
-from harness.checkers.histories.etcd_records import value_or_hash
-from harness.checkers.histories.events import FormatError
-from harness.checkers.histories.files import check_file
+from harness.foreign.histories.etcd_records import value_or_hash
+from harness.foreign.histories.events import FormatError
+from harness.foreign.histories.files import check_file
 
 
 def put(key, value, lease=0):

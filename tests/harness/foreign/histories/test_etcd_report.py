@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from harness.checkers.histories.files import check_file
-from harness.checkers.histories.reader import read_history
+from harness.foreign.histories.files import check_file
+from harness.foreign.histories.reader import read_history
 from harness.record.results import Verdict
 
 Report = list[dict[str, Any]]

@@ -6,12 +6,12 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from harness.checkers.histories.export import export_run, write_edn, write_native
-from harness.checkers.histories.files import check_file
-from harness.checkers.histories.reader import read_history
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.recorded import history_of
+from harness.foreign.histories.export import export_run, write_edn, write_native
+from harness.foreign.histories.files import check_file
+from harness.foreign.histories.reader import read_history
 from harness.paxos.workload import MIXES
 from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS
 from harness.runs.execute import execute

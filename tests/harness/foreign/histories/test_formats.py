@@ -9,15 +9,15 @@ from typing import Any
 
 import pytest
 
-from harness.checkers.histories import edn, export, jepsen_edn, native
-from harness.checkers.histories.events import Event, FormatError
-from harness.checkers.histories.files import check_file
-from harness.checkers.histories.interpretation import parse_init
-from harness.checkers.histories.pairing import client_events_of
-from harness.checkers.histories.reader import detect_format, read_history
-from harness.checkers.histories.source import HistorySource
 from harness.checkers.linearizability.choice import ANY, guess_model, make_model
 from harness.checkers.linearizability.history import UNKNOWN, Op, show
+from harness.foreign.histories import edn, export, jepsen_edn, native
+from harness.foreign.histories.events import Event, FormatError
+from harness.foreign.histories.files import check_file
+from harness.foreign.histories.interpretation import parse_init
+from harness.foreign.histories.pairing import client_events_of
+from harness.foreign.histories.reader import detect_format, read_history
+from harness.foreign.histories.source import HistorySource
 from harness.record.results import Verdict
 from harness.record.rows import Operation
 

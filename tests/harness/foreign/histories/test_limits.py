@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from harness import cli
-from harness.checkers.histories import limits
-from harness.checkers.histories.files import check_file
-from harness.cli import main
+from harness.commands import cli
+from harness.commands.cli import main
+from harness.foreign.histories import limits
+from harness.foreign.histories.files import check_file
 from harness.record.results import Verdict
 from nemesis.plan import MAX_FAULTS, MAX_PROBLEMS, PlanError, decode_plan
 from nemesis.plan.json_depth import MAX_DEPTH, Nesting

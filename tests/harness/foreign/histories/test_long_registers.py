@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from harness.checkers.histories import files
-from harness.checkers.histories.long_registers import IllegalKey, check_registers
+from harness.foreign.histories import files
+from harness.foreign.histories.long_registers import IllegalKey, check_registers
 from harness.record.results import CheckResult, Verdict
 
 Row = dict[str, Any]

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.checkers.histories.files import check_file
+from harness.foreign.histories.files import check_file
 from harness.record.results import Verdict
 
 LOOKALIKES = [

@@ -9,10 +9,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import harness
-from harness.checkers.histories.export import edn_value, write_native
 from harness.checkers.linearizability.models import Illegal, Model
 from harness.checkers.linearizability.result import Result
 from harness.errors import UserError
+from harness.foreign.histories.export import edn_value, write_native
 from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, Operation
 
 HEADER = """\

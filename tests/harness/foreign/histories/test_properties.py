@@ -10,9 +10,9 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from harness.checkers.histories.events import FormatError
-from harness.checkers.histories.reader import read_history
 from harness.checkers.linearizability.history import History
+from harness.foreign.histories.events import FormatError
+from harness.foreign.histories.reader import read_history
 
 quick = settings(
     derandomize=True,

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.checkers.histories.events import FormatError
-from harness.checkers.histories.files import check_file
-from harness.checkers.histories.reader import read_history
+from harness.foreign.histories.events import FormatError
+from harness.foreign.histories.files import check_file
+from harness.foreign.histories.reader import read_history
 from harness.record.results import Verdict
 
 NOTATIONS = {

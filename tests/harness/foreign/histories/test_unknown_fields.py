@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from harness.checkers.histories.files import check_file
+from harness.foreign.histories.files import check_file
 from harness.record.results import Verdict
 
 Record = dict[str, Any]

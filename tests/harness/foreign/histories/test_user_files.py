@@ -10,12 +10,12 @@ from typing import Any
 
 import pytest
 
-from harness.checkers.histories.events import FormatError
-from harness.checkers.histories.files import check_file
-from harness.checkers.histories.reader import read_history
-from harness.checkers.histories.times import to_ns
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.models import Register
+from harness.foreign.histories.events import FormatError
+from harness.foreign.histories.files import check_file
+from harness.foreign.histories.reader import read_history
+from harness.foreign.histories.times import to_ns
 from harness.record.results import Verdict
 
 EDN = """\

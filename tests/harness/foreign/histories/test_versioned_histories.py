@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from harness.checkers.histories.files import check_file
+from harness.foreign.histories.files import check_file
 
 A, B, DELETE = ("vwrite", "a", 1), ("vwrite", "b", 2), ("vdelete", None, 3)
 ALL = [[1, "a"], [2, "b"], [3, None]]

@@ -6,11 +6,11 @@ import traceback
 
 import pytest
 
-from harness.checkers.histories.ambiguity import Ambiguous
-from harness.checkers.histories.checking import CheckOptions, Origin, check_history
-from harness.checkers.histories.files import check_file
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op
 from harness.checkers.linearizability.models import MODELS
+from harness.foreign.histories.ambiguity import Ambiguous
+from harness.foreign.histories.checking import CheckOptions, Origin, check_history
+from harness.foreign.histories.files import check_file
 
 SCALARS = [None, 0, 1, 2, -1, 1.5, float("nan"), True, "1", "a", ""]
 COLLECTIONS = [(), (1,), (1, 2), ("a", 1), (None, None), (1, 2, 3), frozenset({1, "a"}), ((1, 2), ("a", None))]

@@ -6,11 +6,11 @@ from pathlib import Path
 import click
 import pytest
 
-from harness.backends.maelstrom.program import last_output
-from harness.cli import torture
+from harness.commands.cli import torture
 from harness.errors import UserError
-from harness.maelstrom.command_line import command_at, maelstrom_words
-from harness.maelstrom.messages import explain_malformed
+from harness.foreign.maelstrom.backend.program import last_output
+from harness.foreign.maelstrom.command_line import command_at, maelstrom_words
+from harness.foreign.maelstrom.messages import explain_malformed
 
 OPTIONS = ("-w", "--bin", "--nemesis", "--node-count")
 

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from harness.errors import UserError
-from harness.maelstrom.services import Services
+from harness.foreign.maelstrom.services import Services
 from harness.systems.bundled import maelstrom as system
 from nemesis.plan import PlanError, decode_plan, encode_plan, members
-from tests.harness.maelstrom.test_maelstrom import maelstrom
-from tests.harness.maelstrom.test_maelstrom_plan import plan_of
+from tests.harness.foreign.maelstrom.test_maelstrom import maelstrom
+from tests.harness.foreign.maelstrom.test_maelstrom_plan import plan_of
 
 LOOP = """
 import json, sys

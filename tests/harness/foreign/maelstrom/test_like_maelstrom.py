@@ -3,7 +3,7 @@
 import pytest
 
 from harness.checkers.calls import Call
-from harness.runs.like_maelstrom import INVALID, UNKNOWN, VALID, _never_polled, _set
+from harness.foreign.maelstrom.like_maelstrom import INVALID, UNKNOWN, VALID, _never_polled, _set
 
 
 def add(value: str, call_ns: int, ret_ns: int | None) -> Call:

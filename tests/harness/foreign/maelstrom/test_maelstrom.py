@@ -8,7 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 from harness.checkers.case import Case
-from harness.cli import torture
+from harness.commands.cli import torture
 from harness.commands.maelstrom import WORKLOADS
 from harness.record.rows import RecordedRun
 from harness.stored.plans import load_plan

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from harness.cli import torture
+from harness.commands.cli import torture
 from harness.commands.maelstrom_plan import maelstrom_plan
 from nemesis.plan import SECOND, Plan
 

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from harness.checkers.blackbox.protocol import check
 from harness.checkers.calls import Call
+from harness.foreign.maelstrom.protocol import check
 from harness.record.rows import FaultEvent
 
 

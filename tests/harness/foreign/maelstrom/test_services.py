@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from harness.maelstrom.services import MISSING, PRECONDITION, Services
-from harness.maelstrom.setting import read_setting
-from harness.maelstrom.topology import neighbours
+from harness.foreign.maelstrom.services import MISSING, PRECONDITION, Services
+from harness.foreign.maelstrom.setting import read_setting
+from harness.foreign.maelstrom.topology import neighbours
 
 
 def ask(services: Services, name: str, caller: str = "n0", **body: Any) -> dict[str, Any]:

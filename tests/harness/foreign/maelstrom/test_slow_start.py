@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
-from harness.backends.maelstrom import silence
-from harness.backends.maelstrom.backend import MaelstromBackend
-from harness.backends.maelstrom.host import Host
-from harness.ipc.procfs import is_busy
+from harness.foreign.maelstrom.backend import silence
+from harness.foreign.maelstrom.backend.backend import MaelstromBackend
+from harness.foreign.maelstrom.backend.host import Host
+from harness.host.procfs import is_busy
 from harness.systems.bundled.maelstrom import Maelstrom
 from nemesis.plan import Cluster, Plan, SystemUsed
 from tests.processes import wait_until

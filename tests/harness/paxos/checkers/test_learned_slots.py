@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from harness.paxos.checkers import agreement
+from harness.paxos.checkers import learned_slots as agreement
 from harness.record.results import Verdict
 from harness.record.rows import Command
 from tests.harness.checkers.conftest import NODES, RunBuilder, X, Y

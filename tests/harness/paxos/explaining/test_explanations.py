@@ -8,7 +8,7 @@ from click.testing import CliRunner
 from msgspec.structs import replace
 
 import harness
-from harness.cli import torture
+from harness.commands.cli import torture
 from harness.paxos.backends.simulated.simulation import simulate
 from harness.paxos.explaining import explain_paxos
 from harness.paxos.explaining.replay import observe

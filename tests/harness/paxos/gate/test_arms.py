@@ -29,7 +29,7 @@ print(*(module.__file__ for module in list(sys.modules.values()) if getattr(modu
         (arms.SIMULATOR, "harness.paxos.backends.simulated.simulation"),
         (arms.PROCESSES, "harness.paxos.backends.processes.agent_process"),
         (arms.PROCESSES, "harness.paxos.clients.process"),
-        (arms.CLUSTER, "paxos_impl.process.cluster"),
+        (arms.CLUSTER, "paxos_impl.library.cluster"),
     ],
 )
 def test_arm_imports_no_file_that_it_is_said_not_to_use(arm, module):

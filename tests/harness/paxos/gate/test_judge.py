@@ -94,7 +94,7 @@ def halve(number):
 """
 NEW_TEST = """
 import pytest
-from paxos_impl.process.tcp.numbers import double, halve
+from paxos_impl.library.tcp.numbers import double, halve
 
 
 @pytest.mark.slow
@@ -264,7 +264,7 @@ def test_violation_ends_the_gate_and_is_kept_with_its_explanation(project):
     ("path", "edit", "missed"),
     [
         (
-            "paxos/checkers/agreement.py",
+            "paxos/checkers/learned_slots.py",
             "check = lambda case: conclude(NAME, ABOUT, case, (), [], '', {})",
             "agreement",
         ),
@@ -327,7 +327,7 @@ def test_gate_ends_at_its_limit_and_does_not_pass(project, monkeypatch):
 
 @pytest.mark.nightly
 def test_bug_that_only_the_tcp_server_has_fails_the_gate(project):
-    append(project, "paxos_impl/process/tcp/server.py", SERVES_WITHOUT_SYNCS)
+    append(project, "paxos_impl/library/tcp/server.py", SERVES_WITHOUT_SYNCS)
     result = judged(project, 600)
     (broken,) = result.broken
     assert (result.exit_code, broken.what) == (1, arms.SERVER.name)
@@ -340,7 +340,7 @@ def test_library_check_rejects_swapped_results_and_accepts_the_real_client(proje
     request = CheckLibrary(False, requests.RESTART, 1, str(tmp_path))
     outcomes = []
     for edit in ("", SWAPS_RESULTS):
-        append(project, "paxos_impl/process/clients/blocking.py", edit)
+        append(project, "paxos_impl/library/clients/blocking.py", edit)
         with closing(Revision(project.top)) as revision:
             outcomes.append(revision.ask(request).value.rule)
     assert outcomes == ["", "library/wrong-result"]
@@ -357,7 +357,7 @@ def test_library_check_rejects_swapped_results_and_accepts_the_real_client(proje
     ],
 )
 def test_tcp_check_rejects_dead_and_leaked_connections(fault, old, new, rule, project, tmp_path):
-    replace_text(project, "paxos_impl/process/tcp/node_network.py", old, new)
+    replace_text(project, "paxos_impl/library/tcp/node_network.py", old, new)
     with closing(Revision(project.top)) as revision:
         assert revision.ask(CheckLibrary(True, fault, 2, str(tmp_path))).value.rule == rule
 
@@ -382,7 +382,7 @@ def test_change_to_the_tcp_layer_is_searched_and_measured_only_there(project, mo
     monkeypatch.setattr(scenarios, "LIBRARY", ())
     monkeypatch.setattr(search, "MIN_TOURS", 0)
     monkeypatch.setattr("harness.paxos.gate.judge.add_counters", lambda tree: None)  # no cost is measured
-    replace_text(project, "paxos_impl/process/tcp/dialer.py", "self._attempts += 1", "self._attempts += 2 - 1")
+    replace_text(project, "paxos_impl/library/tcp/dialer.py", "self._attempts += 1", "self._attempts += 2 - 1")
     result = judged(project, 0.1, seed=6)
     assert (result.exit_code, result.seed, result.comparisons, result.reach.missed) == (0, 6, (), ())
     assert [(arm.name, arm.runs, arm.runs_on_change) for arm in result.reach.arms] == [(arms.TCP.name, 1, 1)]
@@ -424,8 +424,8 @@ def replace_text(project, path, old, new):
 def test_library_costs_show_leaked_connections_and_delayable_sends(project, tmp_path):
     (scenario,) = (one for one in scenarios.LIBRARY if one.name == "TCP, one call at a time")
     before = measured(project, scenario, tmp_path)
-    append(project, "paxos_impl/process/tcp/stream.py", KEEPS_SOCKETS)
-    replace_text(project, "paxos_impl/process/tcp/stream.py", "socket.TCP_NODELAY, 1", "socket.TCP_NODELAY, 0")
+    append(project, "paxos_impl/library/tcp/stream.py", KEEPS_SOCKETS)
+    replace_text(project, "paxos_impl/library/tcp/stream.py", "socket.TCP_NODELAY, 1", "socket.TCP_NODELAY, 0")
     after = measured(project, scenario, tmp_path)
     assert before[requests.SYNCS] >= 2
     assert before[requests.DELAYABLE] == 0
@@ -437,7 +437,7 @@ def test_library_costs_show_leaked_connections_and_delayable_sends(project, tmp_
 @pytest.mark.parametrize(
     ("name", "cost", "path", "old", "new"),
     [
-        ("TCP, a long network outage", requests.RECOVERY, "process/tcp/node_network.py", "_S = 2.0", "_S = 60.0"),
+        ("TCP, a long network outage", requests.RECOVERY, "library/tcp/node_network.py", "_S = 2.0", "_S = 60.0"),
         (
             "catch-up that is slower than snapshots",
             requests.LAG,
@@ -460,7 +460,7 @@ def test_scenario_shows_the_slow_recovery_that_it_is_about(name, cost, path, old
 @pytest.mark.parametrize(
     ("claim", "exit_code", "named"),
     [
-        ("double(2) == 4", 3, "function halve in paxos_impl/process/tcp/numbers.py never ran"),
+        ("double(2) == 4", 3, "function halve in paxos_impl/library/tcp/numbers.py never ran"),
         ("double(2) == 5", 1, "The test tests/paxos_impl/test_numbers.py::test_numbers fails: assert 4 == 5"),
         pytest.param("halve(double(2)) == 2", 0, "", marks=pytest.mark.nightly),
     ],
@@ -471,7 +471,7 @@ def test_new_function_needs_a_passing_test_however_short_the_budget_is(claim, ex
     monkeypatch.setattr("harness.paxos.gate.judge.add_counters", lambda tree: None)
     monkeypatch.setattr("harness.paxos.gate.judge._why_cannot_run", lambda revision: "")
     test = NEW_TEST.format(claim)
-    commit(project, {"paxos_impl/process/tcp/numbers.py": NEW_MODULE, "tests/paxos_impl/test_numbers.py": test})
+    commit(project, {"paxos_impl/library/tcp/numbers.py": NEW_MODULE, "tests/paxos_impl/test_numbers.py": test})
     result = judged(project, 0.01, base="HEAD~")
     assert result.exit_code == exit_code
     assert named in result.sentence
@@ -487,7 +487,7 @@ def test_tour_accepts_the_library(source, project, tmp_path):
 
 @pytest.mark.nightly
 def test_tour_rejects_a_restore_that_loses_commands(project, tmp_path):
-    replace_text(project, "paxos_impl/process/admin/contents.py", "for command in value)", "for command in value[:3])")
+    replace_text(project, "paxos_impl/library/admin/contents.py", "for command in value)", "for command in value[:3])")
     with closing(Revision(project.top)) as revision:
         checked = revision.ask(CheckTour(requests.CLUSTER, False, 5000, 1, str(tmp_path))).value
     assert checked.rule in ("library/wrong-result", "crash/library")
@@ -497,7 +497,7 @@ def test_tour_rejects_a_restore_that_loses_commands(project, tmp_path):
 def test_costs_of_a_users_class_name_a_small_leak(project, tmp_path):
     old = "        self.applied = slot\n"
     leak = '        vars(self).setdefault("slots", []).append(None)\n'
-    replace_text(project, "paxos_impl/process/safety/slices.py", old, old + leak)
+    replace_text(project, "paxos_impl/library/safety/slices.py", old, old + leak)
     with closing(Revision(project.top)) as revision:
         sample = revision.ask(scenarios.LIBRARY[0].request(1, str(tmp_path))).value
-    assert "SlicingApplier.slots in paxos_impl/process/safety/slices.py" in sample[requests.GROWING]
+    assert "SlicingApplier.slots in paxos_impl/library/safety/slices.py" in sample[requests.GROWING]

@@ -3,13 +3,13 @@
 from collections import Counter
 
 from harness.paxos.meters.memory import always_growing, kept_bytes, longest_collections
-from tests.paxos_impl.process.safety.nodes import Nodes, Till
+from tests.paxos_impl.library.safety.nodes import Nodes, Till
 
 
 def test_parts_of_the_librarys_learner_are_measured():
     learner = Nodes(Till).learner(0)
     learner.applier.leak = {"nested": [None] * 1000}
-    holder = "SlicingApplier.leak in paxos_impl/process/safety/slices.py"
+    holder = "SlicingApplier.leak in paxos_impl/library/safety/slices.py"
     assert kept_bytes([learner])[holder] > 4000
     assert longest_collections([learner])[holder] == 1000
 

@@ -5,8 +5,8 @@ from pathlib import Path
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from harness.host.temporary import TemporaryDirectory
 from harness.paxos.gate.sources import scope_of
-from harness.temporary import TemporaryDirectory
 
 FIRST, SECOND, THIRD = PATHS = ("paxos_impl/a.py", "paxos_impl/b.py", "paxos_impl/package/a.py")
 DEFINITIONS = {

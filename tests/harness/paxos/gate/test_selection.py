@@ -124,8 +124,11 @@ def test_each_planted_mistake_of_the_gate_is_in_the_catalogue():
 @pytest.mark.parametrize(
     ("changed", "guard"),
     [
-        ("harness/consensus/checkers/printed_record.py", "tests/harness/consensus/checkers/test_agreement.py"),
-        ("harness/checkers/printed_steps.py", "tests/harness/consensus/checkers/test_printed_record.py"),
+        (
+            "harness/programs/consensus/checkers/printed_record.py",
+            "tests/harness/programs/consensus/checkers/test_learned_lines.py",
+        ),
+        ("harness/checkers/printed_steps.py", "tests/harness/programs/consensus/checkers/test_printed_record.py"),
         ("nemesis/faults/power.py", "tests/nemesis/faults/test_overlapping_faults.py"),
     ],
 )

@@ -104,7 +104,7 @@ def test_verdict_of_a_complete_gate_names_the_tests_that_its_limit_left_out(judg
 
 
 MISTAKES = [one.bug for one in planted_mistakes.listed_mistakes(PACKAGE_ROOT)]
-CHECKER = "harness/consensus/checkers/votes.py"
+CHECKER = "harness/programs/consensus/checkers/votes.py"
 
 
 @pytest.fixture
@@ -131,7 +131,7 @@ def judged_change(monkeypatch, tmp_path):
 
 
 @pytest.mark.parametrize(
-    "path", [CHECKER, "nemesis/strategies/consensus/chains.py", "nemesis/scheduling/episodes/a.py"]
+    "path", [CHECKER, "harness/programs/consensus/strategy/chains.py", "nemesis/scheduling/episodes/a.py"]
 )
 def test_change_to_the_search_of_a_consensus_gets_the_mistakes_and_no_run_of_the_built_in_paxos(path, judged_change):
     requests, result = judged_change(path)
@@ -140,7 +140,7 @@ def test_change_to_the_search_of_a_consensus_gets_the_mistakes_and_no_run_of_the
     assert (result.exit_code, result.skipped, result.comparisons) == (0, (), ())
 
 
-@pytest.mark.parametrize("path", ["harness/consensus/explaining/story.py", "reports/plots.py"])
+@pytest.mark.parametrize("path", ["harness/programs/consensus/explaining/story.py", "reports/plots.py"])
 def test_change_that_no_search_reaches_gets_no_mistakes(path, judged_change):
     requests, _ = judged_change(path)
     assert requests == []

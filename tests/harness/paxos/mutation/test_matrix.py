@@ -24,7 +24,7 @@ from harness.paxos.mutation.trial import (
 )
 from harness.record.results import Violation
 from harness.record.state_file import append
-from harness.workers.pool import local_executor
+from harness.runs.workers.pool import local_executor
 from nemesis.plan import Plan
 from paxos_impl.mutants.registry import pinned_sources
 from paxos_impl.parts import CORRECT
@@ -219,7 +219,7 @@ class Eager(Executor):
 
 def test_interrupt_keeps_finished_worker_results(own: Own, monkeypatch: pytest.MonkeyPatch) -> None:
     stopped: list[Executor] = []
-    monkeypatch.setattr("harness.workers.pool.stop_workers", stopped.append)
+    monkeypatch.setattr("harness.runs.workers.pool.stop_workers", stopped.append)
 
     def interrupt_once(done: Trial, number: int, total: int) -> None:
         if number == 2 and not stopped:

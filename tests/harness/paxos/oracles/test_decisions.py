@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from harness.checkers.learned_values import LearnedValues
+from harness.checkers.agreement import LearnedValues
 from tests.harness.checkers.conftest import Trace, X, Y
 
 

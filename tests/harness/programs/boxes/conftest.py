@@ -12,12 +12,12 @@ from typing import Any
 import msgspec
 import pytest
 
-from harness.backends.boxes.backend import BoxesBackend, Helper
 from harness.backends.probe.abilities import why_no_boxes
+from harness.programs.boxes.backend import BoxesBackend, Helper
 from harness.systems.system import Cluster, Node, System
 from nemesis.plan import Cluster as PlannedCluster
 from nemesis.plan import Plan
-from tests.harness.backends.boxes import echo
+from tests.harness.programs.boxes import echo
 
 Start = Callable[..., BoxesBackend]
 BYSTANDER = "n1"

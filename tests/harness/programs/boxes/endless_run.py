@@ -1,16 +1,16 @@
-"""A harness to be killed: ``python -m tests.harness.backends.boxes.endless_run FOLDER`` runs until then."""
+"""A harness to be killed: ``python -m tests.harness.programs.boxes.endless_run FOLDER`` runs until then."""
 
 import random
 import sys
 from pathlib import Path
 from typing import Any
 
-from harness.backends.boxes.backend import BoxesBackend
+from harness.programs.boxes.backend import BoxesBackend
 from harness.systems.system import Cluster, Node, System
 from nemesis.faults import Fault, fault_params
 from nemesis.plan import Cluster as PlannedCluster
 from nemesis.plan import Plan
-from tests.harness.backends.boxes import echo
+from tests.harness.programs.boxes import echo
 
 
 class Echo(System):

@@ -4,11 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from harness.backends.boxes.backend import NO_CLOCKS
+from harness.programs.boxes.backend import NO_CLOCKS
 from harness.systems.system import Node
 from nemesis.backend_interface import NotSupported
-from tests.harness.backends.boxes import echo
-from tests.harness.backends.boxes.conftest import BYSTANDER, Running, echo_command
+from tests.harness.programs.boxes import echo
+from tests.harness.programs.boxes.conftest import BYSTANDER, Running, echo_command
 from tests.processes import is_alive
 
 

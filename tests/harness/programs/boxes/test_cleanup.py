@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 KILLS = int(os.environ.get("KILLS", "4"))
-"""By hand: KILLS=100 pytest tests/harness/backends/boxes/test_cleanup.py"""
+"""By hand: KILLS=100 pytest tests/harness/programs/boxes/test_cleanup.py"""
 LATEST_S = 2.0
 WAIT_S = 30.0
 
@@ -39,7 +39,7 @@ def test_killed_harness_leaves_no_process_or_mount(tmp_path: Path) -> None:
         folder = tmp_path / str(number)
         folder.mkdir()
         harness = subprocess.Popen(
-            [sys.executable, "-m", "tests.harness.backends.boxes.endless_run", str(folder)],
+            [sys.executable, "-m", "tests.harness.programs.boxes.endless_run", str(folder)],
             env={**os.environ, "MARK": mark},
             stdout=subprocess.PIPE,
         )

@@ -6,9 +6,9 @@ import os
 import pytest
 
 import harness
-from harness.backends.boxes.disk.size_limit import PlainFolders
 from harness.backends.contract import LimitReached
 from harness.backends.probe.abilities import abilities
+from harness.programs.boxes.disk.size_limit import PlainFolders
 from tests.harness.runs.small_project import needs_boxes, write_project
 
 FILLS = """

@@ -6,7 +6,7 @@ from harness.systems.system import Node
 from nemesis.backend_interface import LinkRule
 from nemesis.faults import Fault, fault_params
 from nemesis.faults.messages import CLIENTS
-from tests.harness.backends.boxes.conftest import BYSTANDER, Running
+from tests.harness.programs.boxes.conftest import BYSTANDER, Running
 
 
 @pytest.mark.slow

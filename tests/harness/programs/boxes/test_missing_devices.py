@@ -2,10 +2,10 @@
 
 import pytest
 
-from harness.backends.boxes import backend as boxes_backend
 from harness.backends.probe.abilities import Abilities
+from harness.programs.boxes import backend as boxes_backend
 from nemesis.backend_interface import LinkRule, NotSupported
-from tests.harness.backends.boxes.conftest import Start
+from tests.harness.programs.boxes.conftest import Start
 
 
 def test_process_faults_work_without_tun_and_fuse(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:

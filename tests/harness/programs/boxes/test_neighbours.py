@@ -13,12 +13,12 @@ from pathlib import Path
 
 import pytest
 
-from harness.backends.boxes.packets import Packet
-from harness.backends.boxes.resets import resets_for
 from harness.backends.probe.abilities import abilities
+from harness.programs.boxes.packets import Packet
+from harness.programs.boxes.resets import resets_for
 from nemesis.backend_interface import LinkRule
 from tests.harness.backends import neighbours, unix_neighbours, unix_parity
-from tests.harness.backends.boxes.conftest import Echo, Running
+from tests.harness.programs.boxes.conftest import Echo, Running
 from tests.processes import wait_until
 
 

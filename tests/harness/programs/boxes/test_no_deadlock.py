@@ -8,8 +8,8 @@ import psutil
 import pytest
 
 from harness.systems.system import Node
-from tests.harness.backends.boxes.conftest import BYSTANDER, Running
-from tests.harness.backends.boxes.test_triggers import next_event
+from tests.harness.programs.boxes.conftest import BYSTANDER, Running
+from tests.harness.programs.boxes.test_triggers import next_event
 from tests.processes import wait_for_end
 
 Start = Callable[..., Running]

@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from harness.backends.boxes import backend as boxes_backend
 from harness.backends.probe.abilities import Abilities
 from harness.errors import UserError
+from harness.programs.boxes import backend as boxes_backend
 from harness.systems.system import Node
-from tests.harness.backends.boxes.conftest import BYSTANDER, Echo, Running
+from tests.harness.programs.boxes.conftest import BYSTANDER, Echo, Running
 
 Start = Callable[..., Running]
 

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.backends.boxes.starvation import SAMPLE_NS, StarvationMeter, starved_ns, thread_times
+from harness.programs.boxes.starvation import SAMPLE_NS, StarvationMeter, starved_ns, thread_times
 from harness.runs.stall_detector import StarvationLog
 from nemesis.backend_interface import AgentView
 from nemesis.recovery.deadline import MAX_EXTENSION, STARVED

@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
-from harness.backends.boxes.switch import Switch
 from harness.backends.isolation.network import CLIENTS_ADDRESS
 from harness.backends.link_proxy import ProxyConnection
+from harness.programs.boxes.switch import Switch
 from nemesis.backend_interface import Evidence, LinkRule
 from nemesis.faults import Fault, fault_params
 from nemesis.faults.messages import CLIENTS
@@ -82,7 +82,7 @@ def packet(source: str, target: str) -> bytes:
 def network(monkeypatch: pytest.MonkeyPatch) -> Iterator[Network]:
     network = Network()
     clock = SimpleNamespace(monotonic_ns=network.monotonic_ns, monotonic=time.monotonic)
-    monkeypatch.setattr("harness.backends.boxes.switch.time", clock)
+    monkeypatch.setattr("harness.programs.boxes.switch.time", clock)
     monkeypatch.setattr("harness.backends.link_proxy.time", clock)
     assert network.line.call("counters")["packets_in_detour"] == 0
     yield network

@@ -7,7 +7,7 @@ import pytest
 from harness.backends import output
 from harness.backends.contract import WatchedEvent
 from harness.systems.system import Node
-from tests.harness.backends.boxes.conftest import BYSTANDER, Running
+from tests.harness.programs.boxes.conftest import BYSTANDER, Running
 
 
 def next_event(run: Running) -> WatchedEvent:

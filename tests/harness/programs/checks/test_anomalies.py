@@ -8,7 +8,7 @@ import pytest
 from harness.checkers.anomalies.naming import MAY_BE_LOST
 from harness.record import rewrites
 from harness.record.results import RERUNS, Reruns, Verdict, Violation
-from tests.harness.checkers.blackbox.recordings import NODES, Run
+from tests.harness.programs.checks.recordings import NODES, Run
 
 
 def facts(violation: Violation) -> tuple[str, tuple[str, ...], list[int]]:

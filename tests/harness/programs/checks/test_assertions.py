@@ -7,7 +7,7 @@ import pytest
 
 from harness.record.assertions import PARTS_MAX, SHARED, VARIABLE, environment, part
 from harness.record.results import Verdict
-from tests.harness.checkers.blackbox.recordings import Run
+from tests.harness.programs.checks.recordings import Run
 
 
 def line(kind: str, *, hit: bool = True, condition: bool = False, must_hit: bool = True) -> str:

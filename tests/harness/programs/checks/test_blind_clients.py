@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.harness.checkers.blackbox.recordings import NODES, Run
+from tests.harness.programs.checks.recordings import NODES, Run
 
 
 @pytest.mark.parametrize(

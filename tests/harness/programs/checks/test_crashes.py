@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.harness.checkers.blackbox.recordings import Run
+from tests.harness.programs.checks.recordings import Run
 
 TRACEBACK = 'Traceback (most recent call last):\n  File "a.py", line 1, in run\n'
 THREAD = (

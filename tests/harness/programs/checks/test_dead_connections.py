@@ -3,12 +3,12 @@
 import pytest
 from msgspec.structs import replace
 
-from harness.checkers.blackbox import unfinished_verifications
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording
+from harness.programs.checks import unfinished_verifications
 from nemesis.plan import SECOND
 from nemesis.wording.injected_faults import narrative
-from tests.harness.checkers.blackbox.recordings import Run
+from tests.harness.programs.checks.recordings import Run
 
 DIGEST = "def digest(self, node, cluster): ..."
 

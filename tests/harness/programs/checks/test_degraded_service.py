@@ -10,9 +10,9 @@ import pytest
 from msgspec.structs import replace
 
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.checkers.blackbox.degraded_service import RULE, judge
+from harness.programs.checks.degraded_service import RULE, judge
 from tests.guilty_twins import guilty_twin
-from tests.harness.checkers.blackbox.recordings import Run, ns
+from tests.harness.programs.checks.recordings import Run, ns
 
 RATE = 40
 PLAN = {

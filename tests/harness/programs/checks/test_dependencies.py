@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from harness.campaigns.tally import CampaignResult
 from harness.record.results import Verdict
 from tests.guilty_twins import guilty_twin
-from tests.harness.checkers.blackbox.recordings import Run
+from tests.harness.programs.checks.recordings import Run
 
 WORDS = "panic: the lock file is empty"
 

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from harness.record.rows import REFUSED_OR_UNREACHED, FaultEvent
-from tests.harness.checkers.blackbox.recordings import NODES, Run, ns
+from tests.harness.programs.checks.recordings import NODES, Run, ns
 
 STARTING, HEALTHY, DEAD, HEALED, POWERED_ON = 0.5, 1, 2.5, 20.2, 22
 WORDINGS = list(permutations(["not the leader", "kaputt"]))

@@ -13,7 +13,7 @@ from nemesis.recovery.deadline import STARVED
 from nemesis.tolerance.damaged_nodes import replacement_evidence
 from reports.text.caveats import caveats_of
 from tests.guilty_twins import excuses_with_marked_twins, guilty_twin
-from tests.harness.checkers.blackbox.recordings import NODES, Run, ns
+from tests.harness.programs.checks.recordings import NODES, Run, ns
 
 EDGES = []
 """(excuse, rule that is broken beyond its edge, scenario, argument within the edge, argument beyond it, system)"""

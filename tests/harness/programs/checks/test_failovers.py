@@ -4,11 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from harness.checkers.blackbox import failovers
 from harness.commands.run_output import print_verdict
+from harness.programs.checks import failovers
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import FaultEvent
-from tests.harness.checkers.blackbox.recordings import NODES, Run, ns
+from tests.harness.programs.checks.recordings import NODES, Run, ns
 
 
 def checked(run: Run) -> CheckResult:

@@ -10,8 +10,8 @@ import pytest
 
 from harness.backends.exits import EXIT_OUTPUT_LINES
 from harness.record.excuses import voiding
-from tests.harness.checkers.blackbox.recordings import ZERO_NS, Run
-from tests.harness.checkers.blackbox.test_excuses import EDGES
+from tests.harness.programs.checks.recordings import ZERO_NS, Run
+from tests.harness.programs.checks.test_excuses import EDGES
 
 ROUTINE_LINES = (
     "INFO checksum verified",

@@ -6,15 +6,15 @@ from typing import Any
 
 import pytest
 
-from harness.checkers.blackbox import log_agreement
-from harness.clients import digests
 from harness.failures.reproducing.recorded_runner import RecordedRunner
+from harness.programs.checks import log_agreement
+from harness.programs.clients import digests
 from harness.record.log_format import ABRIDGED, LEFT_OUT
 from harness.record.results import Verdict
 from harness.systems.loading.declared import ROLES_NOTE
 from harness.systems.system import Cluster, Node, System
 from tests.guilty_twins import guilty_twin
-from tests.harness.checkers.blackbox.recordings import NODES, Run
+from tests.harness.programs.checks.recordings import NODES, Run
 
 PATTERNS = r"agreement = {'entry': r'^applied (?P<key>\d+): (?P<value>.*)\n', 'leader': r'leads term (?P<key>\d+)'}"
 ENTRY = r"agreement = {'entry': r'applied (?P<key>\d+): (?P<value>.*)'}"

@@ -5,12 +5,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.commands.run_output import print_verdict
-from harness.findings.error_lines import HINT, error_at
+from harness.failures.findings.error_lines import HINT, error_at
 from harness.record.log_warnings import MAX_WARNINGS, LogWarning, LogWarnings
 from harness.record.results import read_results
 from reports.render import render_run
 from tests.any_text import any_text
-from tests.harness.checkers.blackbox.recordings import Run
+from tests.harness.programs.checks.recordings import Run
 
 JAVA = """2026-01-01 00:00:05,123 [myid:2] - WARN  [Peer[myid=2]:Learner@81] - Unexpected exception
 java.lang.NullPointerException: "packet" is null

@@ -4,9 +4,9 @@ from collections import defaultdict
 from types import SimpleNamespace
 from typing import Any
 
-from harness.checkers.blackbox.lost_from_queues import check
-from harness.checkers.blackbox.lost_writes import ABOUT, NAME
 from harness.checkers.calls import Call
+from harness.programs.checks.lost_from_queues import check
+from harness.programs.checks.lost_writes import ABOUT, NAME
 from harness.record.results import CheckResult, Verdict
 
 END_NS = 100

@@ -4,9 +4,9 @@ import random
 
 import pytest
 
-from harness.checkers.blackbox.bank_periods import Disruption
-from harness.checkers.blackbox.lost_transfers import find_lost
 from harness.checkers.calls import Call
+from harness.programs.checks.bank_periods import Disruption
+from harness.programs.checks.lost_transfers import find_lost
 
 STEP_NS = 50_000_000
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from harness.checkers.blackbox.lost_versions import find_lost
 from harness.checkers.calls import Call
+from harness.programs.checks.lost_versions import find_lost
 
 WRITE = ("vwrite", "a", "ok", 1)
 

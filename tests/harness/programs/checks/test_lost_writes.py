@@ -6,14 +6,14 @@ from typing import Any
 
 import pytest
 
-from harness.checkers.blackbox import lost_writes
 from harness.checkers.calls import Call
+from harness.programs.checks import lost_writes
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import FaultEvent
 from harness.workloads.register import trial_key
 from nemesis.faults import Fault
 from nemesis.plan import Plan
-from tests.harness.checkers.blackbox.recordings import Run
+from tests.harness.programs.checks.recordings import Run
 
 END_NS = 1000
 

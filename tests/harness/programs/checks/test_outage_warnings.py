@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from reports.text.caveats import caveats_of
 from tests.guilty_twins import guilty_twin
-from tests.harness.checkers.blackbox.recordings import NODES, Run
+from tests.harness.programs.checks.recordings import NODES, Run
 
 
 def write(run, at, node, error=None):

@@ -4,7 +4,7 @@ import pytest
 
 from harness.record.outage_causes import HOST_STALLS
 from tests.guilty_twins import guilty_twin
-from tests.harness.checkers.blackbox.recordings import NODES, ZERO_NS, Run
+from tests.harness.programs.checks.recordings import NODES, ZERO_NS, Run
 
 RECOVERY_NS = 5 * 10**9
 

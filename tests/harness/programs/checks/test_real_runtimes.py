@@ -6,8 +6,8 @@ import sys
 
 import pytest
 
-from harness.checkers.blackbox.runtime_errors import starts_report
-from tests.harness.checkers.blackbox.recordings import Run
+from harness.programs.checks.runtime_errors import starts_report
+from tests.harness.programs.checks.recordings import Run
 
 PROGRAM = """
 import _thread, asyncio, concurrent.futures, json, logging, multiprocessing, socket, threading, time, traceback

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from harness.checkers.blackbox import recovery
 from harness.checkers.calls import Call
+from harness.programs.checks import recovery
 from harness.record.results import Verdict
 from harness.record.rows import FaultEvent
 from nemesis.recovery.deadline import STARVED

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.guilty_twins import guilty_twin
-from tests.harness.checkers.blackbox.recordings import Run
+from tests.harness.programs.checks.recordings import Run
 
 
 def cut(run, at, node, *, reorders=True):

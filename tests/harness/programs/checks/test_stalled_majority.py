@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from tests.harness.checkers.blackbox.recordings import NODES, Run
+from tests.harness.programs.checks.recordings import NODES, Run
 
 RULE = "recovery/majority-stalled"
 

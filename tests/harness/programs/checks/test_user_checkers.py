@@ -8,7 +8,7 @@ import pytest
 from harness.record.log_format import LEFT_OUT, THINNED
 from harness.record.results import Verdict
 from harness.systems.loading.find import SystemMistake
-from tests.harness.checkers.blackbox.recordings import Run
+from tests.harness.programs.checks.recordings import Run
 
 SERVED_WHILE_FENCED = '''
 class FencedNodesRefuse(Checker):

@@ -2,8 +2,8 @@
 
 from types import SimpleNamespace
 
-from harness.clients.arrivals import MOST_WAITING, Arrivals
-from harness.clients.client import NOT_IN_LOAD, Client, Outcome
+from harness.programs.clients.arrivals import MOST_WAITING, Arrivals
+from harness.programs.clients.client import NOT_IN_LOAD, Client, Outcome
 
 
 class Clients:

@@ -5,7 +5,7 @@ import sys
 
 CLIENT = """
 import sys, types
-from harness.clients.context import Context, call_in_context
+from harness.programs.clients.context import Context, call_in_context
 call_in_context(None, Context(), lambda channel: None)
 from harness import *
 assert not {"numpy", "harness.api.running"} & set(sys.modules)

@@ -9,10 +9,10 @@ from pathlib import Path
 import psutil
 import pytest
 
-from harness.clients import external
-from harness.clients.caller import describe_exception
-from harness.clients.external import ClientError, ClientPrograms
-from harness.clients.follower_errors import declines
+from harness.programs.clients import external
+from harness.programs.clients.caller import describe_exception
+from harness.programs.clients.external import ClientError, ClientPrograms
+from harness.programs.clients.follower_errors import declines
 from harness.record.rows import REFUSED_OR_UNREACHED
 from harness.systems.system import Cluster, Node, Refused, System
 from harness.workloads.answers import UnreadableAnswer

@@ -9,7 +9,7 @@ from click.testing import CliRunner
 from msgspec.structs import replace
 
 from harness.backends.probe.abilities import why_no_boxes, why_no_virtual_time
-from harness.cli import torture
+from harness.commands.cli import torture
 from harness.errors import UserError
 from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan

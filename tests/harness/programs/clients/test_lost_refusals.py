@@ -4,7 +4,7 @@ import errno
 
 import pytest
 
-from harness.clients.follower_errors import FollowerErrors, declines
+from harness.programs.clients.follower_errors import FollowerErrors, declines
 from harness.systems.system import Refused
 
 

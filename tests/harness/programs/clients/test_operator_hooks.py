@@ -4,7 +4,7 @@ import queue
 import threading
 from types import SimpleNamespace
 
-from harness.clients.operator_hooks import Actions, Restarts
+from harness.programs.clients.operator_hooks import Actions, Restarts
 from harness.systems.system import System
 
 

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from harness.clients.resuming import can_resume
+from harness.programs.clients.resuming import can_resume
 from harness.workloads.catalogue import WORKLOADS, find_workload
 from harness.workloads.register import Registers
 from nemesis.draws import stream

@@ -2,10 +2,10 @@
 
 import pytest
 
-from harness.clients import routing
-from harness.clients.client import Client, Surge
-from harness.clients.routing import OPERATIONS_ELSEWHERE, Routing
-from harness.clients.surges import Surges
+from harness.programs.clients import routing
+from harness.programs.clients.client import Client, Surge
+from harness.programs.clients.routing import OPERATIONS_ELSEWHERE, Routing
+from harness.programs.clients.surges import Surges
 
 AT_LEADER = Client(2, 0)
 

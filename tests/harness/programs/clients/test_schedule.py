@@ -2,7 +2,7 @@
 
 from contextlib import nullcontext
 
-from harness.clients.schedule import Schedule
+from harness.programs.clients.schedule import Schedule
 from harness.record.unstarted import count_unstarted
 
 

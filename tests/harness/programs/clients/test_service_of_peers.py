@@ -2,7 +2,7 @@
 
 import pytest
 
-from harness.clients.service import Service
+from harness.programs.clients.service import Service
 
 FIRST_FAULT_NS = 100
 VERIFICATION_NS = 200

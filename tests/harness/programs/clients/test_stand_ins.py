@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.clients import stand_ins
-from harness.clients.stand_ins import StandIns
+from harness.programs.clients import stand_ins
+from harness.programs.clients.stand_ins import StandIns
 from nemesis.plan import MILLISECOND, SECOND, Plan, Workload
 
 POLL_NS = 50 * MILLISECOND

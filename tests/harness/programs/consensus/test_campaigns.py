@@ -20,7 +20,7 @@ from reports.text.caveats import caveats_of
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")]
 
 GREETING = Path(__file__).with_name("greeting_system.py")
-WITH_VOTES = Path(__file__).parents[3] / "benchmarks/schedules/example_with_votes.py"
+WITH_VOTES = Path(__file__).parents[4] / "benchmarks/schedules/example_with_votes.py"
 EXAMPLE = Path(harness.__file__).parent / "examples/own_paxos"
 FORMING = "faults while the cluster forms"
 

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.consensus.running.client_moments import REPLIES_WHILE_BEHIND, ClientMoments
+from harness.programs.consensus.running.client_moments import REPLIES_WHILE_BEHIND, ClientMoments
 from nemesis.triggers.printed_steps import DECIDED, LEARNED, REPLIED, Party, PrintedStep
 
 

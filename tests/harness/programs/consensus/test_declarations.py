@@ -5,16 +5,16 @@ import inspect
 import pytest
 
 from harness import System, UserError
-from harness.consensus.kind import CONSENSUS, CONSENSUS_WITH_CLIENTS
-from harness.consensus.system_mistakes import NEED_CLIENTS
+from harness.programs.consensus.kind import CONSENSUS, CONSENSUS_WITH_CLIENTS
+from harness.programs.consensus.strategy.circumstances import DENSE_LOAD
+from harness.programs.consensus.system_mistakes import NEED_CLIENTS
+from harness.programs.kind import ANY_PROGRAM
 from harness.runs.scheduling import excluded_kinds
 from harness.runs.system_plan import PlanOptions, plan_for
 from harness.system_kind import CLIENT_HOOKS, kind_for
-from harness.systems.kind import ANY_PROGRAM
 from harness.systems.loading.from_plan import system_of
 from harness.systems.printed_log import LOG_MEMBERS
 from nemesis.plan import MILLISECOND, Pace, SystemUsed, decode_plan, encode_plan
-from nemesis.strategies.consensus.circumstances import DENSE_LOAD
 from nemesis.strategies.explored import Effort, Progress
 
 BASES = ("System", "Consensus")

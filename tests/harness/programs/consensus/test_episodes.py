@@ -14,7 +14,7 @@ from harness.record import situations
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")]
 
-MANUAL = Path(__file__).parents[3] / "docs/reference/episodes.md"
+MANUAL = Path(__file__).parents[4] / "docs/reference/episodes.md"
 SYSTEM = r"""
 import sys
 from pathlib import Path

@@ -11,7 +11,7 @@ from harness.backends.probe.abilities import why_no_virtual_time
 from harness.examples import own_paxos
 from reports.figures.lanes import node_lanes
 from reports.loading import load
-from tests.harness.consensus.checkers.modelled_cluster import first_learned_s
+from tests.harness.programs.consensus.checkers.modelled_cluster import first_learned_s
 
 pytestmark = [pytest.mark.nightly, pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")]
 

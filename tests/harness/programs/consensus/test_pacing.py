@@ -4,11 +4,11 @@ import pytest
 from msgspec.structs import replace
 
 from benchmarks.own_paxos.catalogue import PROGRAMS
-from harness.consensus.pacing import at_pace
+from harness.programs.consensus.pacing import at_pace
+from harness.programs.consensus.strategy.time_scale import TimeScale
 from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Pace, validate
-from nemesis.strategies.consensus.time_scale import TimeScale
 
 PACE = Pace(start_ns=SECOND, latency_ns=5 * MILLISECOND, takeover_ns=700 * MILLISECOND, reaction_ns=MILLISECOND)
 TIMED = Fault("pause", "one", at_ns=SECOND, duration_ns=2 * SECOND)

@@ -13,7 +13,7 @@ from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.plan import Pace
 from nemesis.tolerance.fault_model import TCP, UDP, UNIX, USUAL_KINDS, describe_messages
 from reports.text.caveats import caveats_of
-from tests.harness.consensus.checkers.test_checks import NODES, VOTES, Record
+from tests.harness.programs.consensus.checkers.test_checks import NODES, VOTES, Record
 
 # The last node tells the others each value. They also print a vote, as in Raft.
 AGENT = """

@@ -3,7 +3,7 @@
 import pytest
 
 from harness import UserError
-from harness.consensus.fault_model import planned_fault_model
+from harness.programs.consensus.fault_model import planned_fault_model
 from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.plan import SystemUsed, decode_plan, encode_plan, members
 

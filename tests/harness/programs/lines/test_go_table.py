@@ -6,10 +6,10 @@ from random import Random
 
 import pytest
 
-from harness.backends.lines.elf import MALFORMED, Elf
-from harness.backends.lines.go_table import find_go_table, go_version
-from harness.backends.virtual.kernel import x86_64
-from harness.backends.virtual.runtimes.go_patches import examine
+from harness.programs.lines.elf import MALFORMED, Elf
+from harness.programs.lines.go_table import find_go_table, go_version
+from harness.programs.virtual.kernel import x86_64
+from harness.programs.virtual.runtimes.go_patches import examine
 
 MAGIC = {"1.15": 0xFB, "1.16": 0xFA, "1.18": 0xF0, "1.26": 0xF1}
 BASE = 0x400000

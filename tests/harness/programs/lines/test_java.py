@@ -7,9 +7,9 @@ import zlib
 
 import pytest
 
-from harness.backends.lines.java.libraries import LibraryFinder, build_library, fingerprint
-from harness.backends.lines.own_code import OwnCode
-from harness.backends.lines.table import site_error
+from harness.programs.lines.java.libraries import LibraryFinder, build_library, fingerprint
+from harness.programs.lines.own_code import OwnCode
+from harness.programs.lines.table import site_error
 
 SOURCE = """
 public class Shapes {

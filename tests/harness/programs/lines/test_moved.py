@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.backends.lines import binaries, moved
-from harness.backends.lines.own_code import OwnCode
+from harness.programs.lines import binaries, moved
+from harness.programs.lines.own_code import OwnCode
 
 pytestmark = pytest.mark.skipif(not shutil.which("gcc"), reason="needs gcc")
 TARGET = '  rename("a", "b");'

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 from elftools.elf.elffile import ELFFile
 
-from harness.backends.lines import binaries, cache, dwarf
-from harness.backends.lines.own_code import OwnCode, own_go_packages
-from harness.backends.lines.table import EMPTY, site_error
+from harness.programs.lines import binaries, cache, dwarf
+from harness.programs.lines.own_code import OwnCode, own_go_packages
+from harness.programs.lines.table import EMPTY, site_error
 
 C_FILES = {
     "store/log.c": "int entries;\nstatic inline void count(void) {\n    entries++;\n}\nvoid append(void) {\n    count();\n}\n",

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.backends.virtual.messages import BOOT_NS, Program, Setup
-from harness.backends.virtual.tracer_handle import Tracer, remote_simulation, stop_launchers
+from harness.programs.virtual.messages import BOOT_NS, Program, Setup
+from harness.programs.virtual.tracer_handle import Tracer, remote_simulation, stop_launchers
 from harness.record.log_lines import last_lines
 from nemesis.plan import Virtual
 

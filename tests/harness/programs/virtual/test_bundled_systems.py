@@ -6,7 +6,7 @@ from harness.errors import UserError
 from harness.record.rows import RecordedRun
 from harness.stored.plans import load_plan
 from harness.systems.loading.find import BUNDLED
-from tests.harness.backends.virtual.test_runs import plan, run
+from tests.harness.programs.virtual.test_runs import plan, run
 
 pytestmark = [pytest.mark.slow, pytest.mark.nightly, pytest.mark.usefixtures("virtual_time")]
 

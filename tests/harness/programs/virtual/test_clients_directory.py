@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from harness.backends.virtual.backend import VirtualBackend
+from harness.programs.virtual.backend import VirtualBackend
 from tests.harness.runs.habits import plan_with
 
 

@@ -10,11 +10,11 @@ import pytest
 
 from harness.api.listener import Listener
 from harness.api.planning import given_plan
-from harness.backends.lines.coverage import from_bits, read_coverage
-from harness.backends.lines.own_code import OwnCode
-from harness.backends.virtual.code_sites import CodeSites, known_coverage
-from harness.backends.virtual.messages import Program
 from harness.errors import UserError
+from harness.programs.lines.coverage import from_bits, read_coverage
+from harness.programs.lines.own_code import OwnCode
+from harness.programs.virtual.code_sites import CodeSites, known_coverage
+from harness.programs.virtual.messages import Program
 from harness.runs.execute import execute
 
 pytestmark = [pytest.mark.usefixtures("virtual_time"), pytest.mark.skipif(not shutil.which("gcc"), reason="needs gcc")]

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.backends.virtual.observing import decryption
-from harness.backends.virtual.observing.decryption import Decryption
+from harness.programs.virtual.observing import decryption
+from harness.programs.virtual.observing.decryption import Decryption
 
 KEY = bytes(range(32))
 THREAD = SimpleNamespace()

@@ -3,7 +3,7 @@
 from tests.harness.import_graph import all_imports, path_of
 from tests.harness.optional_features import MUTUAL_TYPES
 
-VIRTUAL = "harness.backends.virtual."
+VIRTUAL = "harness.programs.virtual."
 LAYERS = (
     {"stacks", "tracer"},
     {"observing", "prepared", "requests"},

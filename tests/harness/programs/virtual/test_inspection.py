@@ -3,8 +3,8 @@
 import os
 import subprocess
 
-from harness.backends.virtual.inspection import describe_frozen
-from harness.ipc import procfs
+from harness.host import procfs
+from harness.programs.virtual.inspection import describe_frozen
 
 
 def test_process_that_exits_while_it_is_listed_is_left_out(monkeypatch):

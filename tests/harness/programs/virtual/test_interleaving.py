@@ -7,7 +7,6 @@ import sys
 
 import pytest
 
-from harness.backends.lines.coverage import from_bits, read_coverage
 from harness.errors import UserError
 from harness.failures.reproducing.runner import runner_for
 from harness.failures.reproducing.shrinking.narrowing import narrow_interleavings
@@ -15,6 +14,7 @@ from harness.failures.reproducing.shrinking.runs import ShrinkRuns
 from harness.failures.reproducing.shrinking.shrinker import Shrinker
 from harness.failures.reproducing.shrinking.state import ShrinkState
 from harness.failures.reproducing.shrinking.tactics import BlackBoxTactics
+from harness.programs.lines.coverage import from_bits, read_coverage
 from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions

@@ -13,7 +13,7 @@ IMPORTED_BY_HTTP_CLIENTS = {"importlib.metadata", "email", "http", "ssl", "zipfi
 def test_tracer_leaves_the_imports_of_http_clients_to_them():
     code = (
         "import sys; before = set(sys.modules); "
-        "import harness.backends.virtual.tracer.main, harness.clients.processes; "
+        "import harness.programs.virtual.tracer.main, harness.programs.clients.processes; "
         "print(*set(sys.modules) - before)"
     )
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()

@@ -6,9 +6,9 @@ import sys
 
 import pytest
 
-from harness.backends.virtual import python_compiler
-from harness.backends.virtual.python_compiler import PythonCompiler
-from harness.backends.virtual.questions import PythonModule
+from harness.programs.virtual import python_compiler
+from harness.programs.virtual.python_compiler import PythonCompiler
+from harness.programs.virtual.questions import PythonModule
 
 IMPORT = """
 import sys

@@ -11,8 +11,8 @@ from msgspec.structs import replace
 
 import harness
 from harness.backends.contract import CannotRun
-from harness.backends.virtual.inspection import Frozen, Inspection, inspecting
 from harness.errors import UserError
+from harness.programs.virtual.inspection import Frozen, Inspection, inspecting
 from harness.runs.execute import execute
 from harness.runs.system_plan import PlanOptions, plan_for
 from harness.stored.plans import load_plan

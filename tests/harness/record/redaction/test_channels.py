@@ -11,9 +11,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.errors import UserError
-from harness.redaction.arguments import concealed_arguments, masked_words
-from harness.redaction.masking import reveal, shell_secrets
-from harness.redaction.output import write_masked
+from harness.record.redaction.arguments import concealed_arguments, masked_words
+from harness.record.redaction.masking import reveal, shell_secrets
+from harness.record.redaction.output import write_masked
 from tests.harness.runs.small_project import needs_boxes, torture, write_project
 
 ARGUMENTS = (

@@ -12,9 +12,9 @@ import pytest
 from harness import System, UserError, Variables
 from harness.backends.output import OutputLog
 from harness.record.log_format import LONGEST_WHOLE_LINE
+from harness.record.redaction.credentials import credentials_in
+from harness.record.redaction.masking import Mask, cut, looks_secret
 from harness.record.scrubbing import scrub_run
-from harness.redaction.credentials import credentials_in
-from harness.redaction.masking import Mask, cut, looks_secret
 from harness.systems.loading.find import load
 from harness.systems.loading.pickling import stored
 

@@ -10,9 +10,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from harness.redaction.credentials import private_keys_in
-from harness.redaction.masking import Mask
-from harness.redaction.secret_files import likely_secret_files, secrets_in
+from harness.record.redaction.credentials import private_keys_in
+from harness.record.redaction.masking import Mask
+from harness.record.redaction.secret_files import likely_secret_files, secrets_in
 from tests.any_text import any_text
 
 RAW = random.Random(1).randbytes(300)

@@ -8,9 +8,9 @@ from zipfile import ZipFile
 
 import pytest
 
-from harness import cli
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.redaction.masking import Mask, must_be_withheld, secrets_of_program
+from harness.commands import cli
+from harness.record.redaction.masking import Mask, must_be_withheld, secrets_of_program
 from harness.systems.loading.secret_values import secrets_of
 from nemesis.plan import Cluster, Plan, SystemUsed
 

@@ -8,7 +8,7 @@ import pytest
 
 from benchmarks.bisection.project import BUILD, write_history
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.cli import main
+from harness.commands.cli import main
 from harness.errors import UserError
 from harness.regression.bisecting.graph import read_graph
 from harness.regression.bisecting.metrics import find_metric

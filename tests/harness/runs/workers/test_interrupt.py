@@ -6,12 +6,12 @@ import sys
 
 import pytest
 
-from harness.workers.interrupt import interruptible
-from harness.workers.pool import local_executor
+from harness.runs.workers.interrupt import interruptible
+from harness.runs.workers.pool import local_executor
 
 DURING_A_FORK = """
 import os, signal
-from harness.workers.pool import local_executor
+from harness.runs.workers.pool import local_executor
 
 os.register_at_fork(after_in_parent=lambda: os.kill(os.getpid(), signal.SIGINT))
 try:
@@ -34,7 +34,7 @@ def test_workers_have_no_blocked_signals() -> None:
 
 
 def test_a_signal_that_arrives_twice_interrupts_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("harness.workers.interrupt.DUPLICATE_S", 600.0)
+    monkeypatch.setattr("harness.runs.workers.interrupt.DUPLICATE_S", 600.0)
     before = signal.signal(signal.SIGINT, signal.default_int_handler)
     try:
         with interruptible():

@@ -17,9 +17,9 @@ import psutil
 import pytest
 
 from harness.errors import HarnessFault
-from harness.temporary import TemporaryDirectory
-from harness.workers.deadline import OutOfTime, deadline
-from harness.workers.pool import (
+from harness.host.temporary import TemporaryDirectory
+from harness.runs.workers.deadline import OutOfTime, deadline
+from harness.runs.workers.pool import (
     WORKER_BYTES,
     LocalExecutor,
     Pool,
@@ -70,7 +70,7 @@ def signal_while_answering(number):
 
 @pytest.mark.parametrize(("number", "cause"), [(signal.SIGKILL, "signal 9"), (signal.SIGSTOP, "stopped")])
 def test_worker_that_is_lost_in_the_middle_of_its_answer_is_replaced(number, cause, monkeypatch):
-    monkeypatch.setattr("harness.workers.worker.STOPPED_S", 0.2)
+    monkeypatch.setattr("harness.runs.workers.worker.STOPPED_S", 0.2)
     with local_executor(1) as executor:
         with pytest.raises(WorkerDied, match=cause):
             executor.submit(signal_while_answering, number).result(timeout=60)

@@ -3,7 +3,7 @@
 import pytest
 
 from harness.record.results import Verdict
-from tests.harness.checkers.blackbox.recordings import Run
+from tests.harness.programs.checks.recordings import Run
 
 
 @pytest.fixture

@@ -21,7 +21,7 @@ from tests.journeys.user import PATIENCE_S, UID, hand_over
 
 pytestmark = pytest.mark.nightly
 WHY_UNAVAILABLE = {"boxes": why_no_boxes, "virtual": why_no_virtual_time}
-MAELSTROM_NODE = ROOT / "tests/harness/maelstrom/nodes/node.py"
+MAELSTROM_NODE = ROOT / "tests/harness/foreign/maelstrom/nodes/node.py"
 USER_ERROR = 2
 MAY_FAIL = {"pyraft": {"linearizability"}, "tarantool": {"linearizability", "durability"}}
 """The checks that a system can fail without any fault.

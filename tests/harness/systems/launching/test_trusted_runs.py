@@ -7,7 +7,7 @@ from harness.errors import UserError
 from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions
-from tests.harness.systems.containers.images.shell import write_image
+from tests.harness.programs.servers.containers.images.shell import write_image
 
 SYSTEM = """
 from harness import Service, System

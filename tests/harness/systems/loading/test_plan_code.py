@@ -14,13 +14,13 @@ import pytest
 import harness
 from harness.checkers.linearizability.own.reachable_code import ReachableCode
 from harness.failures.bundles.references import code_files
-from harness.own_files import named_class
 from harness.regression.system.scope.fingerprint import detailed_fingerprint, what_changed
 from harness.systems.loading.find import named
 from harness.systems.loading.pickling import stored
 from harness.systems.loading.plan_code import code_of
 from harness.systems.loading.secret_values import secrets_of
 from harness.systems.loading.user_code import loaded, stored_checker, stored_fault
+from harness.systems.own_code.own_files import named_class
 from nemesis.plan import Cluster, Plan, SystemUsed
 
 SECRET = "k3Vw9Zq7Lm2Xc8Rt"

@@ -11,17 +11,17 @@ import pytest
 import harness
 from harness.backends.custom_faults import CustomFaults
 from harness.errors import UserError
-from harness.own_code import calls
-from harness.own_code.calls import UserCodeError, attempt, call
 from harness.runs.opened_files import planned_cluster
 from harness.runs.watchdog import Aborted
 from harness.systems.launching.node_command import client_command, incarnation
 from harness.systems.loading.find import load, named
 from harness.systems.loading.user_code import stored_fault
+from harness.systems.own_code import calls
+from harness.systems.own_code.calls import UserCodeError, attempt, call
 from harness.systems.system import System
 from nemesis.plan import Cluster, Plan
 from nemesis.processes import Victim
-from tests.harness.checkers.blackbox.test_user_checkers import Run
+from tests.harness.programs.checks.test_user_checkers import Run
 
 MISHAPS = {
     "exception": "raise KeyError('mine')",

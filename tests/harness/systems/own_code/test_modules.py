@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from harness.own_code.calls import UserCodeError, call
-from harness.own_code.modules import keep_importable, run_as_module
-from harness.own_code.places import Place, line_of
-from harness.own_files import named_class
 from harness.systems.loading.find import load, named
 from harness.systems.loading.user_code import loaded, stored_checker
+from harness.systems.own_code.calls import UserCodeError, call
+from harness.systems.own_code.modules import keep_importable, run_as_module
+from harness.systems.own_code.own_files import named_class
+from harness.systems.own_code.places import Place, line_of
 
 SYSTEM = """
 from harness import System

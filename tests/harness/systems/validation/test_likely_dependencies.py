@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from harness import System
-from harness.systems.from_compose.system_file import Compose
+from harness.programs.servers.containers.from_compose.system_file import Compose
 from harness.systems.launching.node_command import make_cluster
 from harness.systems.launching.trusted import trusted_programs
 from harness.systems.validation.likely_dependencies import missing_trust

@@ -10,12 +10,12 @@ import msgspec
 import pytest
 
 from harness import ANY, Specification, operation
+from harness.programs.servers.specifications.description import describe
+from harness.programs.servers.specifications.workload import workload_of
 from harness.workloads.answers import comparable
-from harness.workloads.specified.description import describe
-from harness.workloads.specified.workload import workload_of
 from harness.workloads.workload import Request
 from nemesis.draws import stream
-from tests.harness.workloads.specified.simulated import check, history_of
+from tests.harness.programs.servers.specifications.simulated import check, history_of
 
 
 def integer(rng):

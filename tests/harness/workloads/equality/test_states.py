@@ -10,9 +10,9 @@ import pytest
 
 from harness import Specification, operation
 from harness.checkers.linearizability.own.states import State
-from harness.checkers.linearizability.specified.witness import Witness
+from harness.programs.servers.specifications.checking.witness import Witness
 from harness.workloads.equality.states import fingerprint
-from tests.harness.workloads.specified.simulated import check, history_of
+from tests.harness.programs.servers.specifications.simulated import check, history_of
 
 
 @dataclass(slots=True)

@@ -3,9 +3,9 @@
 import pytest
 
 from harness import Specification, UserError, operation
-from harness.checkers.linearizability.specified.witness import Witness
+from harness.programs.servers.specifications.checking.witness import Witness
 from harness.workloads.specified.timers import NS_PER_S
-from tests.harness.workloads.specified.simulated import Service, check, history_of, simulate
+from tests.harness.programs.servers.specifications.simulated import Service, check, history_of, simulate
 
 
 def lock(seconds, **tolerances):

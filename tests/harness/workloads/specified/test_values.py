@@ -7,10 +7,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.checkers.linearizability.history import freeze
-from harness.checkers.linearizability.specified.invocations import thaw
+from harness.programs.servers.specifications.checking.invocations import thaw
 from harness.workloads.specified.values import decode, encode
 from tests.any_text import any_text
-from tests.harness.workloads.specified.specifications import Job, Jobs
+from tests.harness.programs.servers.specifications.specifications import Job, Jobs
 
 
 class Colour(enum.Enum):

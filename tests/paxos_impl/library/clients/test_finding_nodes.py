@@ -10,10 +10,10 @@ from contextlib import closing
 import pytest
 
 from paxos_impl import NotExecuted, connect, connect_async
-from paxos_impl.process.tcp.address_book import AddressBook
-from paxos_impl.process.tcp.addresses import parse_address
-from paxos_impl.process.tcp.credentials import Secret
-from paxos_impl.process.tcp.wire import VERSION, Hello
+from paxos_impl.library.tcp.address_book import AddressBook
+from paxos_impl.library.tcp.addresses import parse_address
+from paxos_impl.library.tcp.credentials import Secret
+from paxos_impl.library.tcp.wire import VERSION, Hello
 from tests.paxos_impl.process.test_tcp import Servers, make_certificate
 from tests.processes import PATIENCE_S
 

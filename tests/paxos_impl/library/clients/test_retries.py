@@ -6,9 +6,9 @@ from types import SimpleNamespace
 import pytest
 
 from nemesis.plan import MILLISECOND, SECOND
+from paxos_impl.library.clients import channel as channel_module
+from paxos_impl.library.clients.channel import Channel
 from paxos_impl.messages import NOT_LEADER, OK, Reply
-from paxos_impl.process.clients import channel as channel_module
-from paxos_impl.process.clients.channel import Channel
 
 COMMANDS = 100
 

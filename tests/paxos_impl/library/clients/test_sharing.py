@@ -13,8 +13,8 @@ import msgspec
 import pytest
 
 from paxos_impl import AsyncClient, CallError, Client, NotExecuted, OutcomeUnknown, SetupError, connect
+from paxos_impl.library.clients import asynchronous, blocking, channel, pool
 from paxos_impl.messages import Reply
-from paxos_impl.process.clients import asynchronous, blocking, channel, pool
 from paxos_impl.process.network import random_client_address
 from paxos_impl.state.sessions import StateMachine
 from tests.processes import PATIENCE_S, wait_until

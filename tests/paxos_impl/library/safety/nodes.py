@@ -9,11 +9,11 @@ import msgspec
 
 from paxos_impl import NotExecuted, Settings, StateMachine
 from paxos_impl.library.call_codec import CallCodec
+from paxos_impl.library.safety.code import Program
+from paxos_impl.library.safety.parts import make_parts
+from paxos_impl.library.safety.replay import EffectUnknown, try_replay
+from paxos_impl.library.safety.snapshots import CheckedSnapshots
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, OK, Command
-from paxos_impl.process.safety.code import Program
-from paxos_impl.process.safety.parts import make_parts
-from paxos_impl.process.safety.replay import EffectUnknown, try_replay
-from paxos_impl.process.safety.snapshots import CheckedSnapshots
 from paxos_impl.runtime.agent import ProtocolViolation
 from paxos_impl.settings import make_configs
 from tests.paxos_impl.conftest import HandCluster

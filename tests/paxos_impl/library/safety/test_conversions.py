@@ -9,10 +9,10 @@ from dataclasses import dataclass
 import pytest
 
 from paxos_impl import StateMachine
+from paxos_impl.library.safety.parts import make_parts
+from paxos_impl.library.safety.replay import try_replay
 from paxos_impl.library.stores import HistoryDiffers
-from paxos_impl.process.safety.parts import make_parts
-from paxos_impl.process.safety.replay import try_replay
-from tests.paxos_impl.process.safety.nodes import Nodes, Till, edited, examine_in_a_millisecond
+from tests.paxos_impl.library.safety.nodes import Nodes, Till, edited, examine_in_a_millisecond
 
 
 @dataclass

@@ -14,9 +14,9 @@ from pathlib import Path
 import pytest
 
 from paxos_impl import Cluster, KeyValueStore, SetupError, backup_directory, connect, restore
-from paxos_impl.process.tcp.options import tls_contexts
+from paxos_impl.library.tcp.options import tls_contexts
+from tests.paxos_impl.library.safety.designs import Design, module_of, source_with_edition
 from tests.paxos_impl.process import machines
-from tests.paxos_impl.process.safety.designs import Design, module_of, source_with_edition
 from tests.paxos_impl.process.test_tcp import make_certificate
 
 pytestmark = pytest.mark.slow
@@ -46,7 +46,7 @@ with Cluster(Shop, 3, sys.argv[1] + "/data", settings=Settings(snapshot_every=7)
 FILL_AT_FIRST_LEVEL = """
 import sys
 from paxos_impl import Cluster, KeyValueStore
-from paxos_impl.process.safety.versions import UpgradingProposer
+from paxos_impl.library.safety.versions import UpgradingProposer
 UpgradingProposer.is_unanimous = lambda self: False  # as when a member starts late
 with Cluster(KeyValueStore, 3, sys.argv[1] + "/data") as cluster:
     call = cluster.client(60).call

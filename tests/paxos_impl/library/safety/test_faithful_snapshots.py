@@ -15,10 +15,10 @@ from decimal import Decimal
 import pytest
 
 from paxos_impl import StateMachine
-from paxos_impl.process.safety import snapshots
-from paxos_impl.process.safety.code import Program
-from paxos_impl.process.safety.faithful import Examiner
-from tests.paxos_impl.process.safety.nodes import SECOND_NS, Nodes, Till, edited, examine_in_a_millisecond
+from paxos_impl.library.safety import snapshots
+from paxos_impl.library.safety.code import Program
+from paxos_impl.library.safety.faithful import Examiner
+from tests.paxos_impl.library.safety.nodes import SECOND_NS, Nodes, Till, edited, examine_in_a_millisecond
 
 
 @dataclasses.dataclass(frozen=True)

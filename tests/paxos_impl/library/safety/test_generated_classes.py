@@ -12,9 +12,9 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule, run_state_machine_as_test
 
 from paxos_impl import NotExecuted
+from paxos_impl.library.safety.snapshots import CheckedSnapshots
 from paxos_impl.library.stores import HistoryDiffers, StateMachineError
-from paxos_impl.process.safety.snapshots import CheckedSnapshots
-from tests.paxos_impl.process.safety.designs import (
+from tests.paxos_impl.library.safety.designs import (
     CONTAINERS,
     DESIGNS,
     KINDS,
@@ -25,7 +25,7 @@ from tests.paxos_impl.process.safety.designs import (
     unsafe_edits,
     values_of,
 )
-from tests.paxos_impl.process.safety.nodes import SECOND_NS, MortalNodes, examine_in_a_millisecond
+from tests.paxos_impl.library.safety.nodes import SECOND_NS, MortalNodes, examine_in_a_millisecond
 
 ALL = (0, 1, 2)
 ENDS = st.sampled_from(["stop", "kill"])

@@ -5,9 +5,9 @@ import random
 import pytest
 
 from paxos_impl import KeyValueStore
+from paxos_impl.library.safety.versions import UpgradingProposer
 from paxos_impl.messages import OK, Command
-from paxos_impl.process.safety.versions import UpgradingProposer
-from tests.paxos_impl.process.safety.nodes import CLIENT, SECOND_NS, Nodes, edited
+from tests.paxos_impl.library.safety.nodes import CLIENT, SECOND_NS, Nodes, edited
 
 ALL = (0, 1, 2)
 MACHINES = pytest.mark.parametrize("machine", [KeyValueStore, edited(KeyValueStore)], ids=["built-in", "subclass"])

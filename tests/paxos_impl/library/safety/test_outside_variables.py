@@ -8,9 +8,9 @@ from types import ModuleType
 import pytest
 
 from paxos_impl import StateMachine
-from paxos_impl.process.safety.code import Program
-from paxos_impl.process.safety.faithful import Examiner
-from tests.paxos_impl.process.safety.nodes import Till, edited
+from paxos_impl.library.safety.code import Program
+from paxos_impl.library.safety.faithful import Examiner
+from tests.paxos_impl.library.safety.nodes import Till, edited
 
 SERIALS = itertools.count()
 

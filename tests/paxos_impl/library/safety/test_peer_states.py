@@ -9,8 +9,8 @@ import pytest
 
 from paxos_impl import StateMachine
 from paxos_impl.library.comparing import ResultsDiffer
-from paxos_impl.process.safety.peer_states import PeerStates
-from tests.paxos_impl.process.safety.nodes import SECOND_NS, Nodes, Till, edited, examine_in_a_millisecond
+from paxos_impl.library.safety.peer_states import PeerStates
+from tests.paxos_impl.library.safety.nodes import SECOND_NS, Nodes, Till, edited, examine_in_a_millisecond
 
 ALL = (0, 1, 2)
 

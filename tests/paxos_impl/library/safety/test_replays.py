@@ -12,13 +12,13 @@ from pathlib import Path
 import pytest
 
 from paxos_impl import Cluster, SetupError, StateMachine, connect
+from paxos_impl.library.safety import origins
+from paxos_impl.library.safety.parts import make_parts
+from paxos_impl.library.safety.replay import try_replay
+from paxos_impl.library.safety.snapshots import CheckedSnapshots
+from paxos_impl.library.safety.state_sums import StateSums
 from paxos_impl.library.stores import HistoryDiffers
-from paxos_impl.process.safety import origins
-from paxos_impl.process.safety.parts import make_parts
-from paxos_impl.process.safety.replay import try_replay
-from paxos_impl.process.safety.snapshots import CheckedSnapshots
-from paxos_impl.process.safety.state_sums import StateSums
-from tests.paxos_impl.process.safety.nodes import Nodes, Till, edited, examine_in_a_millisecond
+from tests.paxos_impl.library.safety.nodes import Nodes, Till, edited, examine_in_a_millisecond
 
 ALL = (0, 1, 2)
 SHOP = """

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 import pytest
 
 from paxos_impl import StateMachine
+from paxos_impl.library.safety.code import Code
+from paxos_impl.library.safety.snapshots import CheckedSnapshots
 from paxos_impl.library.stores import HistoryDiffers
-from paxos_impl.process.safety.code import Code
-from paxos_impl.process.safety.snapshots import CheckedSnapshots
-from tests.paxos_impl.process.safety.nodes import SECOND_NS, MortalNodes, Till, edited, examine_in_a_millisecond
+from tests.paxos_impl.library.safety.nodes import SECOND_NS, MortalNodes, Till, edited, examine_in_a_millisecond
 
 ALL = (0, 1, 2)
 

@@ -19,8 +19,8 @@ from paxos_impl.library.transition import Transition
 from paxos_impl.library.values import pack
 from paxos_impl.messages import Command
 from tests.paxos_impl.library.one_store import OneStore
+from tests.paxos_impl.library.safety.nodes import SECOND_NS, Nodes, Till, edited, examine_in_a_millisecond
 from tests.paxos_impl.library.test_typed_machines import holder_of
-from tests.paxos_impl.process.safety.nodes import SECOND_NS, Nodes, Till, edited, examine_in_a_millisecond
 
 ALL = (0, 1, 2)
 Credit, Debit = (defstruct(name, [("cents", int)], tag=True, frozen=True) for name in ("Credit", "Debit"))

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from nemesis.plan import MILLISECOND
-from paxos_impl.process.safety import slices, watchdog
+from paxos_impl.library.safety import slices, watchdog
 from tests.paxos_impl.test_parts import make_context
 
 LENGTH_NS = 500 * MILLISECOND

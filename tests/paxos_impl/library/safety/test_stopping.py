@@ -12,16 +12,16 @@ import pytest
 
 from harness.paxos.meters.tcp_cluster import TcpCluster
 from paxos_impl import Admin, Cluster, KeyValueStore, SetupError, serve
-from paxos_impl.process import cluster as cluster_module
-from paxos_impl.process import descriptors
+from paxos_impl.library import cluster as cluster_module
+from paxos_impl.library import descriptors
+from paxos_impl.library.identity import DirectoryLock
+from paxos_impl.library.safety import forked, signals
+from paxos_impl.library.safety.history import History, Owner
+from paxos_impl.library.safety.snapshots import CheckedSnapshots
+from paxos_impl.library.safety.state_sums import StateSums
 from paxos_impl.process.files import DirectoryFiles
-from paxos_impl.process.identity import DirectoryLock
-from paxos_impl.process.safety import forked, signals
-from paxos_impl.process.safety.history import History, Owner
-from paxos_impl.process.safety.snapshots import CheckedSnapshots
-from paxos_impl.process.safety.state_sums import StateSums
 from tests.paxos_impl.library.one_store import OneStore
-from tests.paxos_impl.process.safety.nodes import Till, edited
+from tests.paxos_impl.library.safety.nodes import Till, edited
 from tests.processes import wait_until
 
 

@@ -9,12 +9,12 @@ import pytest
 from harness.paxos.backends.simulated.disk import SimulatedDisk
 from paxos_impl import Cluster, KeyValueStore, SetupError
 from paxos_impl.library.comparing import ResultsDiffer
+from paxos_impl.library.safety import slices
+from paxos_impl.library.safety.history import FILE_NAME, History, Results
+from paxos_impl.library.safety.replay import EffectUnknown
 from paxos_impl.library.stores import HistoryDiffers
 from paxos_impl.messages import Command, Request
-from paxos_impl.process.safety import slices
-from paxos_impl.process.safety.history import FILE_NAME, History, Results
-from paxos_impl.process.safety.replay import EffectUnknown
-from tests.paxos_impl.process.safety.nodes import CLIENT, SECOND_NS, Nodes, Till, edited, examine_in_a_millisecond
+from tests.paxos_impl.library.safety.nodes import CLIENT, SECOND_NS, Nodes, Till, edited, examine_in_a_millisecond
 
 ALL = (0, 1, 2)
 Doubling = edited(Till, worth=lambda self, amount: 2 * amount)

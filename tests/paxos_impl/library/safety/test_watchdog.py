@@ -3,10 +3,10 @@
 import queue
 
 from paxos_impl.library.calls import CALL, encode
+from paxos_impl.library.safety import watchdog
 from paxos_impl.library.stores import make_store
 from paxos_impl.messages import Command
-from paxos_impl.process.safety import watchdog
-from tests.paxos_impl.process.safety.nodes import Till, edited
+from tests.paxos_impl.library.safety.nodes import Till, edited
 
 
 def test_hanging_command_is_named_with_its_arguments_and_line(monkeypatch):

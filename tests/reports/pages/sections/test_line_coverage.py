@@ -6,8 +6,8 @@ import subprocess
 import msgspec
 import pytest
 
-from harness.backends.lines.coverage import FILE, Coverage, ProgramCoverage, pack_outline, to_bits
-from harness.backends.lines.table import Function, Line, Outline
+from harness.programs.lines.coverage import FILE, Coverage, ProgramCoverage, pack_outline, to_bits
+from harness.programs.lines.table import Function, Line, Outline
 from reports.pages.campaign import write_campaign_page
 from reports.pages.sections import line_coverage
 

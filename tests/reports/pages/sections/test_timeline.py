@@ -15,8 +15,8 @@ from reports.model import device
 from reports.pages.run_page import report_html
 from reports.pages.sections import timeline
 from reports.pages.sections.timeline import sample, timeline_data
-from reports.paxos.agreement import slots
 from reports.paxos.leaders import leaders
+from reports.paxos.slot_grid import slots
 
 MakeRun = Callable[..., Path]
 

@@ -3,11 +3,11 @@
 from weakref import WeakKeyDictionary
 
 from harness.checkers.case import Case
-from harness.consensus.checkers.printed_record import Step, record_of
-from harness.consensus.checkers.step_order.activity_timelines import Timelines
-from harness.consensus.checkers.step_order.from_activity import ActivityUncertainty
-from harness.consensus.checkers.step_order.from_time_margins import MarginUncertainty
-from harness.consensus.checkers.step_order.uncertainty import Uncertainty
+from harness.programs.consensus.checkers.printed_record import Step, record_of
+from harness.programs.consensus.checkers.step_order.activity_timelines import Timelines
+from harness.programs.consensus.checkers.step_order.from_activity import ActivityUncertainty
+from harness.programs.consensus.checkers.step_order.from_time_margins import MarginUncertainty
+from harness.programs.consensus.checkers.step_order.uncertainty import Uncertainty
 from harness.record.activity import read_activity
 
 _TIMELINES: WeakKeyDictionary[Case, Timelines] = WeakKeyDictionary()

@@ -8,8 +8,8 @@ import math
 from collections.abc import Iterator, Sequence
 from functools import cache
 
-from harness.consensus.checkers.printed_record import ConsensusRecord, Step
-from harness.consensus.checkers.step_order.activity_timelines import (
+from harness.programs.consensus.checkers.printed_record import ConsensusRecord, Step
+from harness.programs.consensus.checkers.step_order.activity_timelines import (
     BEGINNING,
     DISK,
     NEVER,
@@ -19,9 +19,9 @@ from harness.consensus.checkers.step_order.activity_timelines import (
     Process,
     Timelines,
 )
-from harness.consensus.checkers.step_order.output_paths import Printer, Printers
-from harness.consensus.checkers.step_order.overlaps import Overlaps
-from harness.consensus.checkers.step_order.uncertainty import Cause, Gap, Uncertainty
+from harness.programs.consensus.checkers.step_order.output_paths import Printer, Printers
+from harness.programs.consensus.checkers.step_order.overlaps import Overlaps
+from harness.programs.consensus.checkers.step_order.uncertainty import Cause, Gap, Uncertainty
 from harness.record.activity import Act
 
 _REST = (Act.REST,)

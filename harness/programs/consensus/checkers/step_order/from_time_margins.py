@@ -9,12 +9,12 @@ from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Sequence
 
-from harness.checkers.blackbox.facts import node_of
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording
-from harness.consensus.checkers.crashed_agents import crash_times, killed_children
-from harness.consensus.checkers.printed_record import Step, record_of
-from harness.consensus.checkers.step_order.uncertainty import Gap, Uncertainty
+from harness.programs.checks.facts import node_of
+from harness.programs.consensus.checkers.crashed_agents import crash_times, killed_children
+from harness.programs.consensus.checkers.printed_record import Step, record_of
+from harness.programs.consensus.checkers.step_order.uncertainty import Gap, Uncertainty
 from harness.record.file_operations import FILE, read_file_operations
 from harness.record.periods import Period, merged
 from nemesis.faults import KINDS, Trait, has_trait

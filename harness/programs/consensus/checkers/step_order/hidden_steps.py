@@ -13,9 +13,9 @@ import math
 from collections import defaultdict
 from collections.abc import Mapping
 
-from harness.consensus.checkers.ballot_order import Ballot, Reading
-from harness.consensus.checkers.printed_record import Step
-from harness.consensus.checkers.step_order.uncertainty import Gap, Uncertainty
+from harness.programs.consensus.checkers.ballot_order import Ballot, Reading
+from harness.programs.consensus.checkers.printed_record import Step
+from harness.programs.consensus.checkers.step_order.uncertainty import Gap, Uncertainty
 
 ALL_INSTANCES = ""
 

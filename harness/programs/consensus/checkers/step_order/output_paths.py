@@ -13,8 +13,8 @@ from functools import cached_property
 from itertools import pairwise, permutations
 from operator import itemgetter
 
-from harness.consensus.checkers.printed_record import Step
-from harness.consensus.checkers.step_order.activity_timelines import (
+from harness.programs.consensus.checkers.printed_record import Step
+from harness.programs.consensus.checkers.step_order.activity_timelines import (
     BEGINNING,
     NEVER,
     NEXT_INPUT,

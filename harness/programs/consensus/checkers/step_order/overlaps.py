@@ -8,7 +8,7 @@ the rests must add up to more than a step waits.
 from collections.abc import Iterable
 from functools import cached_property
 
-from harness.consensus.checkers.step_order.activity_timelines import (
+from harness.programs.consensus.checkers.step_order.activity_timelines import (
     BEGINNING,
     DISK,
     NEVER,
@@ -17,7 +17,7 @@ from harness.consensus.checkers.step_order.activity_timelines import (
     Process,
     Timelines,
 )
-from harness.consensus.checkers.step_order.output_paths import Printer, Printers
+from harness.programs.consensus.checkers.step_order.output_paths import Printer, Printers
 from harness.record.activity import Act
 
 TIMERS_PER_STEP = 2

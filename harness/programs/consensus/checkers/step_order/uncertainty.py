@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from enum import StrEnum
 from typing import NamedTuple
 
-from harness.consensus.checkers.printed_record import ConsensusRecord, Step
+from harness.programs.consensus.checkers.printed_record import ConsensusRecord, Step
 
 
 class Cause(StrEnum):

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 import yaml
 
 from harness.errors import UserError
-from harness.systems.containers.compose.text_file import read_text
+from harness.systems.variables.text_file import read_text
 
 VALUES_MAX = 100_000
 _PLAIN = "!plain"

@@ -11,8 +11,8 @@ from typing import Any
 
 import msgspec
 
-from harness.systems.containers.compose.document import Replacement
-from harness.systems.containers.compose.interpolation import escaped, split_template, variable_names
+from harness.programs.servers.containers.compose.document import Replacement
+from harness.systems.variables.interpolation import escaped, split_template, variable_names
 
 Expand = Callable[[str], str]
 _WORKING_DIRECTORY = re.compile(r"^\$(PWD|\{PWD\})(?=/|$)")

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from harness.systems.containers.compose.document import Replacement
+from harness.programs.servers.containers.compose.document import Replacement
 
 REPLACED = ("command", "entrypoint", "test")
 """Lists that an override replaces. It extends all others."""

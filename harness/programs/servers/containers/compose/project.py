@@ -1,6 +1,6 @@
 """Loads a Compose project: its files with their overrides, ``include`` and ``extends``, and the active profiles.
 
-``torture init`` translates the project into a *system file* (``harness/systems/from_compose/system_file.py``). Strings
+``torture init`` translates the project into a *system file* (``harness/programs/servers/containers/from_compose/system_file.py``). Strings
 stay *templates*, such as ``${TAG}``, which that file expands at each run. *Notes* tell the user what the translation
 leaves out.
 """
@@ -16,13 +16,13 @@ from typing import Any
 import msgspec
 
 from harness.errors import UserError
-from harness.systems.containers.compose.document import read_documents
-from harness.systems.containers.compose.interpolation import interpolate, variable_names
-from harness.systems.containers.compose.literal_secrets import LiteralSecrets
-from harness.systems.containers.compose.long_syntax import LongSyntax, as_list, as_mapping
-from harness.systems.containers.compose.merging import merge, without_tags
-from harness.systems.containers.compose.model import Definition
-from harness.systems.containers.compose.variables import Variables
+from harness.programs.servers.containers.compose.document import read_documents
+from harness.programs.servers.containers.compose.long_syntax import LongSyntax, as_list, as_mapping
+from harness.programs.servers.containers.compose.merging import merge, without_tags
+from harness.programs.servers.containers.compose.model import Definition
+from harness.systems.variables.interpolation import interpolate, variable_names
+from harness.systems.variables.literal_secrets import LiteralSecrets
+from harness.systems.variables.variables import Variables
 
 USUAL_FILES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
 OVERRIDE_FILES = [f"{stem}.override.{kind}" for stem in ("compose", "docker-compose") for kind in ("yml", "yaml")]

@@ -10,10 +10,10 @@ from typing import Self
 
 from msgspec.structs import asdict
 
-from harness.systems.containers.compose.interpolation import variable_names
-from harness.systems.containers.compose.project import Project
-from harness.systems.containers.compose.words import split_command
+from harness.programs.servers.containers.compose.project import Project
 from harness.systems.image import Image
+from harness.systems.variables.interpolation import variable_names
+from harness.systems.variables.words import split_command
 
 
 class DeferredText(str):

@@ -5,7 +5,7 @@ import string
 from collections import Counter
 from collections.abc import Callable, Sequence
 
-from harness.systems.from_compose.translation import Translation
+from harness.programs.servers.containers.from_compose.translation import Translation
 from harness.systems.validation.likely_dependencies import is_well_known
 
 

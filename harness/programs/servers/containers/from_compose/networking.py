@@ -8,14 +8,14 @@ from contextlib import suppress
 from msgspec.structs import replace
 
 from harness.errors import UserError
-from harness.systems.containers.compose.interpolation import split_template
-from harness.systems.containers.compose.long_syntax import as_mapping
-from harness.systems.containers.compose.project import Project
-from harness.systems.containers.compose.text_file import read_text
-from harness.systems.from_compose.deferred import deferred_text
-from harness.systems.from_compose.translation import Translation
+from harness.programs.servers.containers.compose.long_syntax import as_mapping
+from harness.programs.servers.containers.compose.project import Project
+from harness.programs.servers.containers.from_compose.deferred import deferred_text
+from harness.programs.servers.containers.from_compose.translation import Translation
 from harness.systems.image import HOSTNAME
 from harness.systems.service import names_of
+from harness.systems.variables.interpolation import split_template
+from harness.systems.variables.text_file import read_text
 
 ADVERTISES_LOOPBACK = re.compile(r"(advertise|announce)\S{0,200}[= ]\S{0,200}(localhost|127\.0\.0\.1)", re.IGNORECASE)
 ADVERTISED_ADDRESS = re.compile(r"(?:advertise|announce)[\w.-]{0,50}[= ](?:\w+://)?(\d+(?:\.\d+){3})", re.IGNORECASE)

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from harness.systems.from_compose.translation import Translation
+from harness.programs.servers.containers.from_compose.translation import Translation
 from harness.systems.image import Image
 from harness.systems.service import EXTENDED_FIELDS, REPLACED_FIELDS, Service
 from harness.text.prefixes import common_prefix

@@ -10,10 +10,10 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.systems.containers.compose.project import Project
-from harness.systems.from_compose.data_paths import CONFIGURATION, looks_like_data
-from harness.systems.from_compose.storage import Shareable
-from harness.systems.from_compose.translation import Translation
+from harness.programs.servers.containers.compose.project import Project
+from harness.programs.servers.containers.from_compose.data_paths import CONFIGURATION, looks_like_data
+from harness.programs.servers.containers.from_compose.storage import Shareable
+from harness.programs.servers.containers.from_compose.translation import Translation
 
 EXCHANGE = re.compile(r"shared|common|health|token|genesis|keyfile|\bkeys\b")
 

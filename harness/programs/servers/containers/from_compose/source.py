@@ -2,7 +2,7 @@
 
 import msgspec
 
-from harness.systems.from_compose.deferred import DeferredEnvironment
+from harness.programs.servers.containers.from_compose.deferred import DeferredEnvironment
 from harness.systems.image import Image
 from harness.systems.service import Service
 

@@ -14,11 +14,11 @@ import re
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from harness.systems.containers.compose.long_syntax import as_mapping
-from harness.systems.containers.compose.model import Definition, FileReference, Volume
-from harness.systems.containers.compose.project import Project
-from harness.systems.from_compose.data_paths import holds_data, is_empty, looks_like_file
-from harness.systems.from_compose.deferred import deferred_text, secret_path
+from harness.programs.servers.containers.compose.long_syntax import as_mapping
+from harness.programs.servers.containers.compose.model import Definition, FileReference, Volume
+from harness.programs.servers.containers.compose.project import Project
+from harness.programs.servers.containers.from_compose.data_paths import holds_data, is_empty, looks_like_file
+from harness.programs.servers.containers.from_compose.deferred import deferred_text, secret_path
 from harness.systems.launching.container import RESERVED, SCRATCH_VOLUMES
 
 HOST_INTERNALS = re.compile(r"/|/(proc|sys|dev|run|var/run|var/lib/docker)(/.*)?")

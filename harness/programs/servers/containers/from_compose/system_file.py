@@ -13,14 +13,14 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from harness.errors import UserError
-from harness.systems.containers.compose.project import PROJECT_NAME, Project
-from harness.systems.from_compose.deferred import todays_image
-from harness.systems.from_compose.guesses import client_services, dependencies, runs_once
-from harness.systems.from_compose.networking import adapt_to_network
-from harness.systems.from_compose.roles import group_into_roles
-from harness.systems.from_compose.sharing import share_volumes
-from harness.systems.from_compose.source import assignment
-from harness.systems.from_compose.translation import Translation
+from harness.programs.servers.containers.compose.project import PROJECT_NAME, Project
+from harness.programs.servers.containers.from_compose.deferred import todays_image
+from harness.programs.servers.containers.from_compose.guesses import client_services, dependencies, runs_once
+from harness.programs.servers.containers.from_compose.networking import adapt_to_network
+from harness.programs.servers.containers.from_compose.roles import group_into_roles
+from harness.programs.servers.containers.from_compose.sharing import share_volumes
+from harness.programs.servers.containers.from_compose.source import assignment
+from harness.programs.servers.containers.from_compose.translation import Translation
 from harness.systems.service import Condition, invalid_services, role_of
 from harness.systems.system import System
 from nemesis.suggest import did_you_mean

@@ -5,15 +5,15 @@ from collections.abc import Iterator
 
 import msgspec
 
-from harness.systems.containers.compose.interpolation import escaped
-from harness.systems.containers.compose.long_syntax import as_mapping
-from harness.systems.containers.compose.model import Definition, EnvFile
-from harness.systems.containers.compose.project import Project
-from harness.systems.containers.images.cache import FILE_NAME, local_image
-from harness.systems.from_compose.deferred import DeferredEnvironment, deferred_text, deferred_words
-from harness.systems.from_compose.storage import Storage
+from harness.programs.servers.containers.compose.long_syntax import as_mapping
+from harness.programs.servers.containers.compose.model import Definition, EnvFile
+from harness.programs.servers.containers.compose.project import Project
+from harness.programs.servers.containers.from_compose.deferred import DeferredEnvironment, deferred_text, deferred_words
+from harness.programs.servers.containers.from_compose.storage import Storage
+from harness.programs.servers.containers.images.cache import FILE_NAME, local_image
 from harness.systems.image import HOSTNAME, Image
 from harness.systems.service import Condition, RestartPolicy, Service
+from harness.systems.variables.interpolation import escaped
 
 WITHOUT_EFFECT = ("labels", "annotations", "logging", "expose", "pull_policy", "init", "tty", "stdin_open", "develop")
 REASONS = {

@@ -21,10 +21,10 @@ from typing import NamedTuple
 
 import msgspec
 
-from harness.files import cache_directory, write_atomically
-from harness.systems.containers.images import fetch
-from harness.systems.containers.images.formats import Config, has_manifest, open_image, walk
-from harness.systems.containers.images.layers import ImageError
+from harness.host.files import cache_directory, write_atomically
+from harness.programs.servers.containers.images import fetch
+from harness.programs.servers.containers.images.formats import Config, has_manifest, open_image, walk
+from harness.programs.servers.containers.images.layers import ImageError
 
 CACHE_BYTES_MAX = 20 << 30
 IN_USE_S = 6 * 3600

@@ -3,7 +3,7 @@
 import hashlib
 import re
 
-from harness.systems.containers.images.layers import ImageError
+from harness.programs.servers.containers.images.layers import ImageError
 
 _DIGEST = re.compile(r"sha256:[0-9a-f]{64}|sha512:[0-9a-f]{128}")
 _NAMED_BY_DIGEST = re.compile(r"(?:blobs/(?P<algorithm>sha256|sha512)/|sha256:)?(?P<hex>[0-9a-f]{64,128})(?:\.json)?")

@@ -6,7 +6,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from harness.systems.containers.images.layers import ImageError
+from harness.programs.servers.containers.images.layers import ImageError
 
 TOOLS = ("docker", "podman", "skopeo")
 TRANSPORTS = ("docker://", "docker-archive:", "docker-daemon:", "containers-storage:", "dir:", "oci:", "oci-archive:")

@@ -18,8 +18,8 @@ from typing import IO, Any, NamedTuple
 
 import msgspec
 
-from harness.systems.containers.images.digests import algorithm_of, blob_name, verify
-from harness.systems.containers.images.layers import (
+from harness.programs.servers.containers.images.digests import algorithm_of, blob_name, verify
+from harness.programs.servers.containers.images.layers import (
     DEPTH_MAX,
     METADATA_BYTES_MAX,
     Budget,
@@ -27,7 +27,7 @@ from harness.systems.containers.images.layers import (
     ImageError,
     apply_layer,
 )
-from harness.systems.containers.images.paths import resolve_in
+from harness.systems.root_files.paths import resolve_in
 
 ARCHITECTURE = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
 OCI_TAG = "org.opencontainers.image.ref.name"

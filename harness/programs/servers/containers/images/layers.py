@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import IO, Any
 
 from harness.errors import UserError
-from harness.systems.containers.images.paths import resolve_in
+from harness.systems.root_files.paths import resolve_in
 
 LIMIT_VARIABLE = "TORTURE_IMAGE_GB"
 LIMIT_GB = 8

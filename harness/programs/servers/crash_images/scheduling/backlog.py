@@ -13,18 +13,18 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from harness.backends.virtual.crash_images import ImageOrder
-from harness.campaigns.crash_images.job import CrashJob, CrashTest, Outcome, Reported
-from harness.campaigns.crash_images.shelf import NOTHING, Shelf
-from harness.campaigns.crash_images.source import Source
 from harness.campaigns.memory import CampaignMemory
-from harness.runs.crash_images.plans import Variant
-from harness.runs.crash_images.taking import Found
-from nemesis.strategies.storm.features import BASIC_FEATURES, avoided_features, kinds_of
-from nemesis.strategies.storm.table.cells import State, entries
-from nemesis.strategies.storm.table.counts import MAX_SITUATIONS, Counts, Table, Tested
-from nemesis.strategies.storm.table.first_pass import crashed_steps
-from nemesis.strategies.storm.table.situations import REPLAYED
+from harness.programs.servers.crash_images.plans import Variant
+from harness.programs.servers.crash_images.scheduling.job import CrashJob, CrashTest, Outcome, Reported
+from harness.programs.servers.crash_images.scheduling.shelf import NOTHING, Shelf
+from harness.programs.servers.crash_images.scheduling.source import Source
+from harness.programs.servers.crash_images.taking import Found
+from harness.programs.servers.storm.features import BASIC_FEATURES, avoided_features, kinds_of
+from harness.programs.virtual.crash_images import ImageOrder
+from nemesis.search_memory.table.cells import State, entries
+from nemesis.search_memory.table.counts import MAX_SITUATIONS, Counts, Table, Tested
+from nemesis.search_memory.table.first_pass import crashed_steps
+from nemesis.search_memory.table.situations import REPLAYED
 from nemesis.triggers.single_call import FILE_WAYS, Cell
 from nemesis.triggers.sites import operation_of
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from harness.runs.crash_images.taking import Found
+from harness.programs.servers.crash_images.taking import Found
 from nemesis.plan import Plan
 
 FILE = "untested-crashes.json.gz"

@@ -12,32 +12,32 @@ from typing import NamedTuple, cast
 import msgspec
 from msgspec.structs import replace
 
-from harness.backends.virtual.code_sites import known_coverage
-from harness.backends.virtual.crash_images import ImageOrder
-from harness.campaigns.crash_images.source import Source, source_of
 from harness.campaigns.tasks import RunRow, Task, row_of
 from harness.errors import UserError
+from harness.failures.findings.symptoms import failures_in, is_same, is_specific
 from harness.failures.reproducing.pinning.guard import pinned_attempt
 from harness.failures.reproducing.pinning.pins import Stamp
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import Attempt, Runner, discard_record
-from harness.findings.symptoms import failures_in, is_same, is_specific
-from harness.ipc import processor_time
+from harness.host import processor_time
+from harness.host.temporary import TemporaryDirectory
+from harness.programs.servers.crash_images.earlier_record import Record
+from harness.programs.servers.crash_images.plans import Variant, plan_for, reseeded_plan
+from harness.programs.servers.crash_images.resumed import run_from_image
+from harness.programs.servers.crash_images.scheduling.source import Source, source_of
+from harness.programs.servers.crash_images.taking import Found, Harvest, taking_images
+from harness.programs.virtual.code_sites import known_coverage
+from harness.programs.virtual.crash_images import ImageOrder
 from harness.record.archives import archived
 from harness.record.results import RANK, Verdict
 from harness.runs.checking import check_run
-from harness.runs.crash_images.earlier_record import Record
-from harness.runs.crash_images.plans import Variant, plan_for, reseeded_plan
-from harness.runs.crash_images.resumed import run_from_image
-from harness.runs.crash_images.taking import Found, Harvest, taking_images
 from harness.runs.failure_inbox import reported_by_caller
+from harness.runs.workers.own_process import call_in_own_process
+from harness.runs.workers.transfer import must_have_code
 from harness.stored.plans import load_plan
-from harness.temporary import TemporaryDirectory
-from harness.workers.own_process import call_in_own_process
-from harness.workers.transfer import must_have_code
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import Symptom
-from nemesis.strategies.storm.table.cells import State
+from nemesis.search_memory.table.cells import State
 
 _STAYED_DOWN = ("outage/damaged-node", "exit/reordered-writes")
 RECOVERIES = 5

@@ -8,13 +8,13 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from harness.clients.resuming import can_resume
 from harness.failures.reproducing.runner import Attempt
+from harness.programs.clients.resuming import can_resume
+from harness.programs.servers.crash_images.earlier_record import read_record
+from harness.programs.servers.crash_images.taking import Found, Harvest, taking_images
 from harness.record.scrubbing import WIRE
-from harness.runs.crash_images.earlier_record import read_record
-from harness.runs.crash_images.taking import Found, Harvest, taking_images
 from harness.workloads.catalogue import find_workload
-from nemesis.strategies.storm.table.situations import FIRST_START
+from nemesis.search_memory.table.situations import FIRST_START
 
 READING_NS = 20_000
 """A client may need this long from the arrival of a reply until it has recorded the answer."""

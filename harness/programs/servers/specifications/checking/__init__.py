@@ -1,4 +1,4 @@
-"""Checks a history against a user's ``Specification`` (see ``harness/workloads/specified``).
+"""Checks a history against a user's ``Specification`` (see ``harness/programs/servers/specifications``).
 
 model.py            the ``Model``: splits the history by key, and runs the checks below
 invocations.py      the calls of the history, with plain values

@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from harness.checkers.linearizability.history import UNKNOWN
-from harness.checkers.linearizability.specified.invocations import Invocation
 from harness.errors import UserError
-from harness.workloads.specified.description import Description, place_of, place_of_error
+from harness.programs.servers.specifications.checking.invocations import Invocation
+from harness.programs.servers.specifications.description import Description, place_of, place_of_error
 from harness.workloads.specified.values import decode, error_of
 from nemesis.suggest import did_you_mean
 

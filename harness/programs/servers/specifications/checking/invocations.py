@@ -6,9 +6,9 @@ from typing import Any
 
 from harness.checkers.linearizability.history import UNKNOWN, Op, thaw
 from harness.errors import UserError
+from harness.programs.servers.specifications.description import Description, Operation
+from harness.programs.servers.specifications.requests import created_key
 from harness.workloads.specified.calls import operation_name, show_call, show_result
-from harness.workloads.specified.description import Description, Operation
-from harness.workloads.specified.requests import created_key
 
 
 @dataclass(eq=False, slots=True)

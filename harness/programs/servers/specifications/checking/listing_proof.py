@@ -18,10 +18,10 @@ from dataclasses import replace
 from typing import Any, NamedTuple
 
 from harness.checkers.linearizability.history import NEVER
-from harness.checkers.linearizability.specified.invocations import Invocation
-from harness.checkers.linearizability.specified.listings import Listings, Unordered, unique_arguments
-from harness.checkers.linearizability.specified.runner import Runner
-from harness.checkers.linearizability.specified.sealed_values import Seal
+from harness.programs.servers.specifications.checking.invocations import Invocation
+from harness.programs.servers.specifications.checking.listings import Listings, Unordered, unique_arguments
+from harness.programs.servers.specifications.checking.runner import Runner
+from harness.programs.servers.specifications.checking.sealed_values import Seal
 from harness.workloads.equality.states import fingerprint
 
 SHUFFLES = 3

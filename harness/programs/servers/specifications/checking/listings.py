@@ -7,7 +7,7 @@ from dataclasses import is_dataclass
 from itertools import chain
 from typing import Any
 
-from harness.checkers.linearizability.specified.invocations import Invocation
+from harness.programs.servers.specifications.checking.invocations import Invocation
 from harness.workloads.specified.declarations import Unique
 from harness.workloads.specified.values import fields_of, plain_key
 

@@ -9,21 +9,21 @@ from typing import Any
 from harness.checkers.linearizability.history import NEVER, History, Op
 from harness.checkers.linearizability.result import SPECIFICATION, Result
 from harness.checkers.linearizability.sequential import Model
-from harness.checkers.linearizability.specified import verdicts
-from harness.checkers.linearizability.specified.diagnosis.timeline import Fault, Violation
-from harness.checkers.linearizability.specified.invariants import Broken, HistoryInvariants, first_broken
-from harness.checkers.linearizability.specified.invocations import Invocation, by_object
-from harness.checkers.linearizability.specified.listing_proof import refuted_read
-from harness.checkers.linearizability.specified.proof import decide
-from harness.checkers.linearizability.specified.repairs import DeadEnd, Step
-from harness.checkers.linearizability.specified.runner import Runner
-from harness.checkers.linearizability.specified.suggested_order import suggested_orders
-from harness.checkers.linearizability.specified.witness import Witness
 from harness.errors import UserError
+from harness.programs.servers.specifications.checking import verdicts
+from harness.programs.servers.specifications.checking.diagnosis.timeline import Fault, Violation
+from harness.programs.servers.specifications.checking.invariants import Broken, HistoryInvariants, first_broken
+from harness.programs.servers.specifications.checking.invocations import Invocation, by_object
+from harness.programs.servers.specifications.checking.listing_proof import refuted_read
+from harness.programs.servers.specifications.checking.proof import decide
+from harness.programs.servers.specifications.checking.repairs import DeadEnd, Step
+from harness.programs.servers.specifications.checking.runner import Runner
+from harness.programs.servers.specifications.checking.suggested_order import suggested_orders
+from harness.programs.servers.specifications.checking.witness import Witness
+from harness.programs.servers.specifications.description import Description, place_of_class
+from harness.programs.servers.specifications.execution import plain_result
+from harness.programs.servers.specifications.states import Copier
 from harness.workloads.equality.states import fingerprint
-from harness.workloads.specified.description import Description, place_of_class
-from harness.workloads.specified.execution import plain_result
-from harness.workloads.specified.states import Copier
 from harness.workloads.specified.values import error_of
 
 IDLE_INVARIANTS = "idle_invariants"

@@ -11,11 +11,11 @@ from harness.checkers.linearizability.frontier import Exhausted
 from harness.checkers.linearizability.history import Op
 from harness.checkers.linearizability.search import SearchResult, search
 from harness.checkers.linearizability.sequential import Illegal, Model
-from harness.checkers.linearizability.specified.invocations import Invocation
-from harness.checkers.linearizability.specified.runner import Runner
+from harness.programs.servers.specifications.checking.invocations import Invocation
+from harness.programs.servers.specifications.checking.runner import Runner
+from harness.programs.servers.specifications.execution import Crash, plain_result
+from harness.programs.servers.specifications.states import reverse_dicts
 from harness.workloads.equality.states import fingerprint
-from harness.workloads.specified.execution import Crash, plain_result
-from harness.workloads.specified.states import reverse_dicts
 
 AUDITED_AT_FIRST = 2000
 AUDIT_INTERVAL = 8

@@ -14,8 +14,8 @@ from itertools import accumulate, count, islice
 from math import log2
 from typing import Any, NamedTuple, Protocol
 
-from harness.checkers.linearizability.specified.invocations import Invocation
-from harness.checkers.linearizability.specified.runner import Applied, Choices
+from harness.programs.servers.specifications.checking.invocations import Invocation
+from harness.programs.servers.specifications.checking.runner import Applied, Choices
 from harness.workloads.specified.values import atoms, error_of
 
 NEAR_STEPS = 16

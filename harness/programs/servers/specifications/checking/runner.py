@@ -12,12 +12,12 @@ from functools import cached_property
 from typing import Any, NamedTuple
 
 from harness.checkers.linearizability.history import UNKNOWN
-from harness.checkers.linearizability.specified.invocations import Invocation
+from harness.programs.servers.specifications.checking.invocations import Invocation
+from harness.programs.servers.specifications.description import Description
+from harness.programs.servers.specifications.execution import Crash, execute, plain_result
+from harness.programs.servers.specifications.states import Copier
 from harness.workloads.equality.results import matches
 from harness.workloads.equality.states import fingerprint
-from harness.workloads.specified.description import Description
-from harness.workloads.specified.execution import Crash, execute, plain_result
-from harness.workloads.specified.states import Copier
 from harness.workloads.specified.timers import Timer
 from harness.workloads.specified.values import atoms, plain
 

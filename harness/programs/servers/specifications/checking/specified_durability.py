@@ -8,22 +8,22 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox.facts import note
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.outcome import NAME as MODEL_CHECK
 from harness.checkers.linearizability.recorded import history_of
-from harness.checkers.linearizability.specified.invocations import by_object
-from harness.checkers.linearizability.specified.model import SpecifiedModel
-from harness.checkers.linearizability.specified.runner import Runner
-from harness.checkers.linearizability.specified.visibility import Visibility
 from harness.errors import UserError
+from harness.programs.checks.facts import note
+from harness.programs.servers.specifications.checking.invocations import by_object
+from harness.programs.servers.specifications.checking.model import SpecifiedModel
+from harness.programs.servers.specifications.checking.runner import Runner
+from harness.programs.servers.specifications.checking.visibility import Visibility
+from harness.programs.servers.specifications.states import Copier
 from harness.record.results import CheckResult, Coverage, Verdict
 from harness.systems.loading.from_plan import located_name
 from harness.text.lists import joined
 from harness.workloads.specified.calls import operation_name
-from harness.workloads.specified.states import Copier
 from harness.workloads.specified.values import error_of
 
 UNIT = "acknowledged changes"

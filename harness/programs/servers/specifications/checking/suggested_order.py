@@ -16,8 +16,8 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from harness.checkers.linearizability.history import NEVER
-from harness.checkers.linearizability.specified.invocations import Invocation
-from harness.checkers.linearizability.specified.listings import Listings, Unordered, unique_arguments
+from harness.programs.servers.specifications.checking.invocations import Invocation
+from harness.programs.servers.specifications.checking.listings import Listings, Unordered, unique_arguments
 
 Edge = tuple[Invocation, Invocation]
 

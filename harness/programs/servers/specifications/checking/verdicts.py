@@ -8,15 +8,15 @@ from typing import Any
 from harness.checkers.anomalies.mistake_kinds import Kind
 from harness.checkers.linearizability.explain import MAX_OPERATIONS
 from harness.checkers.linearizability.result import EXPECTED, SPECIFICATION, Result
-from harness.checkers.linearizability.specified.diagnosis.choosing import diagnose
-from harness.checkers.linearizability.specified.diagnosis.mistake import Mistake
-from harness.checkers.linearizability.specified.diagnosis.timeline import Violation
-from harness.checkers.linearizability.specified.discrepancy import discrepancy
-from harness.checkers.linearizability.specified.invariants import Broken
-from harness.checkers.linearizability.specified.invocations import Invocation
-from harness.checkers.linearizability.specified.listings import unique_arguments
-from harness.checkers.linearizability.specified.repairs import DeadEnd
-from harness.checkers.linearizability.specified.runner import UNSEEN_INTEGER, Choices, Runner
+from harness.programs.servers.specifications.checking.diagnosis.choosing import diagnose
+from harness.programs.servers.specifications.checking.diagnosis.mistake import Mistake
+from harness.programs.servers.specifications.checking.diagnosis.timeline import Violation
+from harness.programs.servers.specifications.checking.discrepancy import discrepancy
+from harness.programs.servers.specifications.checking.invariants import Broken
+from harness.programs.servers.specifications.checking.invocations import Invocation
+from harness.programs.servers.specifications.checking.listings import unique_arguments
+from harness.programs.servers.specifications.checking.repairs import DeadEnd
+from harness.programs.servers.specifications.checking.runner import UNSEEN_INTEGER, Choices, Runner
 from harness.record.results import DIAGNOSIS
 from harness.workloads.specified.calls import MAX_CHARACTERS, show_value
 from harness.workloads.specified.values import atoms, error_of

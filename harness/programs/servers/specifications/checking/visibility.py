@@ -3,10 +3,10 @@
 from collections import Counter
 from collections.abc import Iterable, Sequence
 
-from harness.checkers.linearizability.specified.invocations import Invocation
-from harness.checkers.linearizability.specified.runner import Runner
+from harness.programs.servers.specifications.checking.invocations import Invocation
+from harness.programs.servers.specifications.checking.runner import Runner
+from harness.programs.servers.specifications.execution import plain_result
 from harness.workloads.equality.states import fingerprint
-from harness.workloads.specified.execution import plain_result
 from harness.workloads.specified.values import atoms
 
 CALLS_TRIED = 200

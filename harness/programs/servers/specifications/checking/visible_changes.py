@@ -17,19 +17,19 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import Any, NamedTuple, Self
 
-from harness.checkers.blackbox.consistency import model_of
-from harness.checkers.blackbox.facts import note
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.linearizability.recorded import history_of
-from harness.checkers.linearizability.specified.invocations import Invocation, by_object
-from harness.checkers.linearizability.specified.model import SpecifiedModel
-from harness.checkers.linearizability.specified.runner import Runner
+from harness.programs.checks.consistency import model_of
+from harness.programs.checks.facts import note
+from harness.programs.servers.specifications.checking.invocations import Invocation, by_object
+from harness.programs.servers.specifications.checking.model import SpecifiedModel
+from harness.programs.servers.specifications.checking.runner import Runner
+from harness.programs.servers.specifications.description import Description
+from harness.programs.servers.specifications.execution import plain_result
+from harness.programs.servers.specifications.states import Copier
 from harness.workloads.specified.calls import operation_name
 from harness.workloads.specified.declarations import ANY
-from harness.workloads.specified.description import Description
-from harness.workloads.specified.execution import plain_result
-from harness.workloads.specified.states import Copier
 
 MAX_WORK = 500_000
 """The most values to compute for all stages together. If that is not enough, no pace is reported."""

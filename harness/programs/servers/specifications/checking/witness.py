@@ -18,11 +18,11 @@ from itertools import accumulate, count
 from typing import Any
 
 from harness.checkers.linearizability.history import NEVER
-from harness.checkers.linearizability.specified.distance import difference
-from harness.checkers.linearizability.specified.invocations import Invocation
-from harness.checkers.linearizability.specified.repairs import DeadEnd, Edit, Repairs, Step
-from harness.checkers.linearizability.specified.runner import Applied, Runner
-from harness.workloads.specified.execution import plain_result
+from harness.programs.servers.specifications.checking.distance import difference
+from harness.programs.servers.specifications.checking.invocations import Invocation
+from harness.programs.servers.specifications.checking.repairs import DeadEnd, Edit, Repairs, Step
+from harness.programs.servers.specifications.checking.runner import Applied, Runner
+from harness.programs.servers.specifications.execution import plain_result
 
 MIN_STEPS_BETWEEN_COPIES = 8
 MAX_CACHED_STARTS = 32

@@ -5,8 +5,8 @@ from collections.abc import Iterator, Mapping, Sequence, Set
 from contextlib import suppress
 from typing import Any
 
-from harness.checkers.linearizability.specified.runner import ISSUED
-from harness.runs.preflight.comparison import Step
+from harness.programs.servers.specifications.checking.runner import ISSUED
+from harness.programs.servers.specifications.preflight.comparison import Step
 from harness.workloads.equality.results import matches
 from harness.workloads.specified.calls import show_value
 from harness.workloads.specified.values import atoms, error_of, plain, plain_key

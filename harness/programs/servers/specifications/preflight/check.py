@@ -7,32 +7,32 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox.consistency import final_reads_ns
-from harness.checkers.blackbox.facts import note, notes
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
-from harness.checkers.linearizability.specified.invariants import KeyHistory, first_broken
 from harness.errors import UserError
+from harness.programs.checks.consistency import final_reads_ns
+from harness.programs.checks.facts import note, notes
+from harness.programs.servers.specifications.checking.invariants import KeyHistory, first_broken
+from harness.programs.servers.specifications.description import Description, Operation
+from harness.programs.servers.specifications.dry_run import find_queries
+from harness.programs.servers.specifications.examples import examples_for
+from harness.programs.servers.specifications.execution import REFUSED, plain_result
+from harness.programs.servers.specifications.mistakes import check_alone, idle_operations
+from harness.programs.servers.specifications.preflight import comparison, failed_calls
+from harness.programs.servers.specifications.preflight.causes import likely_cause
+from harness.programs.servers.specifications.preflight.client import client_places, unmarked_methods
+from harness.programs.servers.specifications.preflight.comparison import Step
+from harness.programs.servers.specifications.preflight.other_process import check_in_other_process
 from harness.record.results import Verdict
 from harness.record.rows import RecordedRun
 from harness.record.store import link_latest, new_run_directory
 from harness.runs.execute import execute
 from harness.runs.failure_inbox import deliver_even_if_withheld, reported_by_caller
-from harness.runs.preflight import comparison, failed_calls
-from harness.runs.preflight.causes import likely_cause
-from harness.runs.preflight.client import client_places, unmarked_methods
-from harness.runs.preflight.comparison import Step
-from harness.runs.preflight.other_process import check_in_other_process
 from harness.system_kind import kind_for
 from harness.systems.loading.from_plan import system_of, system_used
 from harness.systems.loading.hooks import trusted_names
 from harness.workloads.catalogue import find_workload, with_options
 from harness.workloads.specified.calls import operation_name, show_call, show_result
-from harness.workloads.specified.description import Description, Operation
-from harness.workloads.specified.dry_run import find_queries
-from harness.workloads.specified.examples import examples_for
-from harness.workloads.specified.execution import REFUSED, plain_result
-from harness.workloads.specified.mistakes import check_alone, idle_operations
 from harness.workloads.specified.values import error_of
 from nemesis.plan import MILLISECOND, Plan
 

@@ -3,8 +3,8 @@
 import sys
 from collections.abc import Collection, Iterator
 
+from harness.programs.servers.specifications.description import Description, is_invariant, methods_of, place_of
 from harness.systems.system import System, functions_of
-from harness.workloads.specified.description import Description, is_invariant, methods_of, place_of
 
 
 def client_places(system: System, offered: Collection[str]) -> dict[str, str]:

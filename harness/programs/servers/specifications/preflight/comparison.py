@@ -7,14 +7,14 @@ from typing import Any
 
 from harness.checkers.calls import Call
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, Op, freeze
-from harness.checkers.linearizability.specified.invariants import first_broken
-from harness.checkers.linearizability.specified.invocations import Invocation, by_object
-from harness.checkers.linearizability.specified.runner import Applied, Runner
 from harness.errors import UserError
+from harness.programs.servers.specifications.checking.invariants import first_broken
+from harness.programs.servers.specifications.checking.invocations import Invocation, by_object
+from harness.programs.servers.specifications.checking.runner import Applied, Runner
+from harness.programs.servers.specifications.description import Description, place_of
+from harness.programs.servers.specifications.states import Copier
 from harness.workloads.equality.states import fingerprint
 from harness.workloads.specified.calls import operation_name
-from harness.workloads.specified.description import Description, place_of
-from harness.workloads.specified.states import Copier
 
 STATES_MAX = 64
 """If hidden choices of the service leave more states possible, the key is left to the search."""

@@ -9,12 +9,12 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from harness.checkers.calls import Call
-from harness.clients.follower_errors import declines, is_starting
+from harness.programs.clients.follower_errors import declines, is_starting
+from harness.programs.servers.specifications.description import Operation
+from harness.programs.servers.specifications.preflight.comparison import Step
 from harness.record.rows import NO_CONNECTION, TIMED_OUT
-from harness.runs.preflight.comparison import Step
 from harness.workloads.answers import is_unreadable
 from harness.workloads.specified.calls import operation_name
-from harness.workloads.specified.description import Operation
 from harness.workloads.specified.values import error_of
 
 REPEATS = 3

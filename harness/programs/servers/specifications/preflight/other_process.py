@@ -10,13 +10,13 @@ import msgspec
 
 from harness.backends.python_command import python
 from harness.errors import UserError
+from harness.programs.servers.specifications.description import Description
+from harness.programs.servers.specifications.dry_run import DryCall
+from harness.programs.servers.specifications.examples import Examples
+from harness.programs.servers.specifications.mistakes import dry_calls
+from harness.programs.servers.specifications.repeatability import first_difference
+from harness.programs.servers.specifications.workload import SpecifiedWorkload
 from harness.workloads.catalogue import find_workload
-from harness.workloads.specified.description import Description
-from harness.workloads.specified.dry_run import DryCall
-from harness.workloads.specified.examples import Examples
-from harness.workloads.specified.mistakes import dry_calls
-from harness.workloads.specified.repeatability import first_difference
-from harness.workloads.specified.workload import SpecifiedWorkload
 
 LIMIT_S = 120
 HASH_SEED = "PYTHONHASHSEED"

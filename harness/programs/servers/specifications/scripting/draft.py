@@ -13,9 +13,9 @@ from msgspec.structs import replace
 from harness.failures.reproducing.runner import Attempt
 from harness.failures.reproducing.shrinking.excerpt import FailedRun, is_throughout
 from harness.failures.reproducing.shrinking.rewrites import CONDITIONS
-from harness.failures.reproducing.shrinking.scripting.origins import Origins
-from harness.failures.reproducing.shrinking.scripting.timeline import GAP_NS, Span, Timeline
-from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall
+from harness.programs.servers.specifications.scripting.origins import Origins
+from harness.programs.servers.specifications.scripting.timeline import GAP_NS, Span, Timeline
+from harness.programs.servers.specifications.scripting.transcript import RecordedCall
 from nemesis.faults import KINDS, Fault, ignores_target
 from nemesis.plan import MILLISECOND, Plan, members
 from nemesis.plan.client_script import Call, Reference

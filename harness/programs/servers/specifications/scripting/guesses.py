@@ -7,14 +7,14 @@ from itertools import islice
 from msgspec.structs import replace
 
 from harness.failures.reproducing.shrinking.excerpt import FailedRun
-from harness.failures.reproducing.shrinking.scripting.draft import Aim, Draft, Overlaps, Source
-from harness.failures.reproducing.shrinking.scripting.origins import find_origins, with_created_keys
-from harness.failures.reproducing.shrinking.scripting.shared_ids import sharing_ids
-from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall, Transcript, read_transcript
+from harness.programs.servers.specifications.scripting.draft import Aim, Draft, Overlaps, Source
+from harness.programs.servers.specifications.scripting.origins import find_origins, with_created_keys
+from harness.programs.servers.specifications.scripting.shared_ids import sharing_ids
+from harness.programs.servers.specifications.scripting.transcript import RecordedCall, Transcript, read_transcript
+from harness.programs.servers.specifications.workload import SpecifiedWorkload
 from harness.systems.loading.from_plan import system_of, system_used
 from harness.systems.settings import Between
 from harness.workloads.catalogue import find_workload
-from harness.workloads.specified.workload import SpecifiedWorkload
 from nemesis.plan import Plan
 from nemesis.plan.client_script import KINDS_WITH_OWN_LOAD
 

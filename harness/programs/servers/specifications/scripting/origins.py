@@ -4,10 +4,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any, NamedTuple
 
-from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall
+from harness.programs.servers.specifications.description import Description, Guessed, Parameter
+from harness.programs.servers.specifications.requests import created_key
+from harness.programs.servers.specifications.scripting.transcript import RecordedCall
 from harness.workloads.specified.declarations import Earlier, Key
-from harness.workloads.specified.description import Description, Guessed, Parameter
-from harness.workloads.specified.requests import created_key
 from harness.workloads.specified.values import decode, error_of, plain
 
 LOOK_BACK = 1000

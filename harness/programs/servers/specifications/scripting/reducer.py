@@ -15,14 +15,14 @@ from itertools import chain, islice
 
 from msgspec.structs import replace
 
+from harness.failures.findings.symptoms import OUTAGE
 from harness.failures.reproducing.runner import Attempt
 from harness.failures.reproducing.shrinking import rewrites
 from harness.failures.reproducing.shrinking.moves import with_fault
-from harness.failures.reproducing.shrinking.scripting import guesses
-from harness.failures.reproducing.shrinking.scripting.draft import Aim, Draft, Overlaps
-from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall
 from harness.failures.reproducing.shrinking.state import ShrinkState
-from harness.findings.symptoms import OUTAGE
+from harness.programs.servers.specifications.scripting import guesses
+from harness.programs.servers.specifications.scripting.draft import Aim, Draft, Overlaps
+from harness.programs.servers.specifications.scripting.transcript import RecordedCall
 from harness.workloads.specified.values import atoms
 from nemesis.faults import KINDS
 from nemesis.plan import Plan

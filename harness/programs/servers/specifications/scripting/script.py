@@ -9,13 +9,13 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from harness.clients.black_box import BlackBoxClients
-from harness.clients.caller import close
-from harness.clients.client import Client, Outcome
-from harness.own_code.calls import attempt
+from harness.programs.clients.black_box import BlackBoxClients
+from harness.programs.clients.caller import close
+from harness.programs.clients.client import Client, Outcome
+from harness.programs.servers.specifications.scripted import request_of
+from harness.programs.servers.specifications.workload import SpecifiedWorkload
 from harness.record.rows import NO_CONNECTION
-from harness.workloads.specified.scripted import request_of
-from harness.workloads.specified.workload import SpecifiedWorkload
+from harness.systems.own_code.calls import attempt
 from harness.workloads.workload import Request
 from nemesis.plan import MILLISECOND
 from nemesis.plan.client_script import SKIPPED_CALLS, Call, reference_in

@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from typing import Any
 
-from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall
+from harness.programs.servers.specifications.scripting.transcript import RecordedCall
 
 DISTINCT_SHARE = 0.5
 """A field holds ids if more than this share of its values are distinct. Amounts and states repeat more often."""

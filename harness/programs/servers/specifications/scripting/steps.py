@@ -7,9 +7,9 @@ from typing import NamedTuple
 from harness.checkers.linearizability.result import EXPECTED
 from harness.failures.reproducing.runner import Attempt
 from harness.failures.reproducing.shrinking.excerpt import FailedRun, is_throughout
-from harness.failures.reproducing.shrinking.scripting.guesses import workload_and_transcript
-from harness.failures.reproducing.shrinking.scripting.shared_ids import sharing_ids
-from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall, Transcript
+from harness.programs.servers.specifications.scripting.guesses import workload_and_transcript
+from harness.programs.servers.specifications.scripting.shared_ids import sharing_ids
+from harness.programs.servers.specifications.scripting.transcript import RecordedCall, Transcript
 from harness.record.rows import TIMED_OUT
 from harness.systems.loading.from_plan import system_of
 from harness.systems.loading.hooks import trusted_names

@@ -9,24 +9,24 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from harness.programs.servers.storm.catalogue import stimuli_for
+from harness.programs.servers.storm.composer import alone
+from harness.programs.servers.storm.episode import AIMED, FOLLOW_UP, Episode
+from harness.programs.servers.storm.knowledge import Knowledge
+from harness.programs.servers.storm.offer import Offer
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.script import Script
+from harness.programs.servers.storm.table import routes
+from harness.programs.servers.storm.table.order import in_turn, is_in_lane, spent
+from harness.programs.servers.storm.table.read_back import can_read_and_cut, read_and_cut
+from harness.programs.servers.storm.table.tracker import Visit
 from nemesis.faults import Fault
 from nemesis.scheduling.growing_plan_scheduler import GrowingPlanScheduler
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.catalogue import stimuli_for
-from nemesis.strategies.storm.composer import alone
-from nemesis.strategies.storm.episode import AIMED, FOLLOW_UP, Episode
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.memory import STEADY, SURGE, TRANSFER, Memory, Tally
-from nemesis.strategies.storm.offer import Offer
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.script import Script
-from nemesis.strategies.storm.table import routes
-from nemesis.strategies.storm.table.cells import REQUESTS, SMALL_THEN_POWER_CUT, START, Entry, entries, is_live
-from nemesis.strategies.storm.table.counts import THEN_POWER_CUT, Context, Counts, Table
-from nemesis.strategies.storm.table.order import in_turn, is_in_lane, spent
-from nemesis.strategies.storm.table.read_back import can_read_and_cut, read_and_cut
-from nemesis.strategies.storm.table.tracker import Visit
+from nemesis.search_memory import tuning
+from nemesis.search_memory.memory import STEADY, SURGE, TRANSFER, Memory, Tally
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.table.cells import REQUESTS, SMALL_THEN_POWER_CUT, START, Entry, entries, is_live
+from nemesis.search_memory.table.counts import THEN_POWER_CUT, Context, Counts, Table
 from nemesis.targets.aliases import LEADER
 from nemesis.triggers import FAULT
 from nemesis.triggers.call_marks import Mark

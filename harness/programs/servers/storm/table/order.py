@@ -9,10 +9,10 @@ from collections import Counter
 from collections.abc import Sequence
 from zlib import crc32
 
+from harness.programs.servers.storm.knowledge import Knowledge
 from nemesis.draws import Draw
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.table.cells import ANY_CALL, Entry
-from nemesis.strategies.storm.table.counts import Context
+from nemesis.search_memory.table.cells import ANY_CALL, Entry
+from nemesis.search_memory.table.counts import Context
 
 SCENARIOS = "scenarios"
 """The account of all episodes outside the table. Each route has its own."""

@@ -5,13 +5,13 @@ That must come before the verification, whose own writes could hide the loss.
 
 from typing import cast
 
+from harness.programs.servers.storm.episode import FOLLOW_UP, LOAD
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.scheduled_faults import ScheduledFaults, Steps
 from nemesis.faults import Fault
 from nemesis.faults.clients import ClientHost
 from nemesis.scheduling.growing_plan_scheduler import GrowingPlanScheduler
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.episode import FOLLOW_UP, LOAD
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.scheduled_faults import ScheduledFaults, Steps
+from nemesis.search_memory import tuning
 from nemesis.tolerance.damaged_nodes import minority_of
 
 CHANGES = 12

@@ -10,11 +10,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum, auto
 from functools import lru_cache
 
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.memory import Memory
-from nemesis.strategies.storm.table.cells import REQUESTS, Entry, State, entries
-from nemesis.strategies.storm.table.counts import Context, Counts, Row, Section, Table
-from nemesis.strategies.storm.tuning import MOST_MISSES
+from harness.programs.servers.storm.knowledge import Knowledge
+from nemesis.search_memory.memory import Memory
+from nemesis.search_memory.table.cells import REQUESTS, Entry, State, entries
+from nemesis.search_memory.table.counts import Context, Counts, Row, Section, Table
+from nemesis.search_memory.tuning import MOST_MISSES
 from nemesis.triggers.request_steps import ANY, BACKGROUND, RequestSighting, RequestStep
 from nemesis.triggers.single_call import KILL_BEFORE, REQUEST_WAYS, Cell
 

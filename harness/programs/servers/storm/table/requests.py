@@ -1,7 +1,7 @@
 """Writes the episodes that fail an application's requests to other services, such as its ``INSERT`` into a database.
 
 In each of them the usual load rests, and one *solo* client calls operations until the application sends that request
-(``harness/clients/duels.py``). ``application.py`` plays them.
+(``harness/programs/clients/duels.py``). ``application.py`` plays them.
 """
 
 from collections import Counter
@@ -9,19 +9,19 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from harness.programs.servers.storm.episode import AIMED, LOAD, Episode, Opening
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.table.filler import PAIRS, SURVEY, TABLE, Move
+from harness.programs.servers.storm.table.order import is_in_lane
+from harness.programs.servers.storm.table.request_rows import Watch, is_frequent
+from harness.programs.servers.storm.table.tracker import Visit
 from nemesis.faults import Fault, Parameter
 from nemesis.faults.clients import EVERY_OPERATION
 from nemesis.plan import MILLISECOND, SECOND
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.episode import AIMED, LOAD, Episode, Opening
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.table.cells import REQUESTS, Entry, State
-from nemesis.strategies.storm.table.filler import PAIRS, SURVEY, TABLE, Move
-from nemesis.strategies.storm.table.first_pass import due_kills
-from nemesis.strategies.storm.table.order import is_in_lane
-from nemesis.strategies.storm.table.request_rows import Watch, is_frequent
-from nemesis.strategies.storm.table.tracker import Visit
+from nemesis.search_memory import tuning
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.table.cells import REQUESTS, Entry, State
+from nemesis.search_memory.table.first_pass import due_kills
 from nemesis.triggers import FAULT, ordinal
 from nemesis.triggers.request_steps import ANY, BACKGROUND, RequestStep
 from nemesis.triggers.single_call import BRIEF_HOLD, BRIEF_HOLD_NS, FREEZE, LONG_HOLD, SIGTERM, WAYS, Cell, aimed

@@ -11,20 +11,21 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from harness.programs.servers.storm import sizes
+from harness.programs.servers.storm.catalogue import stimuli_for
+from harness.programs.servers.storm.composer import alone
+from harness.programs.servers.storm.effects import success_rate
+from harness.programs.servers.storm.episode import AIMED, STIMULUS, Episode, Opening
+from harness.programs.servers.storm.scenario import Stimulus
+from harness.programs.servers.storm.scene import Scene
+from harness.programs.servers.storm.script import Script, group
 from nemesis.plan import SECOND
 from nemesis.recovery.removed_nodes import REMOVES_NODE
-from nemesis.strategies.storm import sizes, tuning
-from nemesis.strategies.storm.catalogue import stimuli_for
-from nemesis.strategies.storm.composer import alone
-from nemesis.strategies.storm.effects import success_rate
-from nemesis.strategies.storm.episode import AIMED, STIMULUS, Episode, Opening
-from nemesis.strategies.storm.kinds import ACTION, CRASHES
-from nemesis.strategies.storm.memory import ELECTION, JOIN, QUIET, STEADY, SURGE, TRANSFER
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.scenario import Stimulus
-from nemesis.strategies.storm.scene import Scene
-from nemesis.strategies.storm.script import Script, group
-from nemesis.strategies.storm.table.cells import FIRST_REQUESTS, LARGE_VALUES, REPLACED_VALUES, SHUTDOWN, START
+from nemesis.search_memory import tuning
+from nemesis.search_memory.kinds import ACTION, CRASHES
+from nemesis.search_memory.memory import ELECTION, JOIN, QUIET, STEADY, SURGE, TRANSFER
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.table.cells import FIRST_REQUESTS, LARGE_VALUES, REPLACED_VALUES, SHUTDOWN, START
 from nemesis.targets.aliases import LEADER
 from nemesis.triggers import FAULT, ordinal
 

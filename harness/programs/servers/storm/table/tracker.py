@@ -8,13 +8,13 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 
+from harness.programs.servers.storm.episode import AIMED
+from harness.programs.servers.storm.knowledge import Knowledge
 from nemesis.faults import Fault
-from nemesis.strategies.storm.episode import AIMED
-from nemesis.strategies.storm.kinds import CRASHES
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.memory import ELSEWHERE, Memory
-from nemesis.strategies.storm.table.cells import Entry, is_live
-from nemesis.strategies.storm.table.counts import Context, Counts, Row, Section, Table, Trial
+from nemesis.search_memory.kinds import CRASHES
+from nemesis.search_memory.memory import ELSEWHERE, Memory
+from nemesis.search_memory.table.cells import Entry, is_live
+from nemesis.search_memory.table.counts import Context, Counts, Row, Section, Table, Trial
 from nemesis.triggers import event_of
 from nemesis.triggers.call_marks import Call, Mark
 from nemesis.triggers.request_steps import is_request

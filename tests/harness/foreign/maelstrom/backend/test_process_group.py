@@ -2,7 +2,7 @@
 
 import subprocess
 
-from harness.backends.maelstrom.backend import ProcessGroup
+from harness.foreign.maelstrom.backend.backend import ProcessGroup
 from nemesis.processes import ProcessFaults
 
 

@@ -23,7 +23,7 @@ from harness.errors import HarnessFault
 from harness.paxos.backends.lockstep.simulation import LockstepProcess, LockstepSimulation, run_in_lockstep
 from harness.paxos.backends.simulated.simulation import SimulatedRun, simulate
 from harness.paxos.runners import LockstepRunner
-from harness.workers import own_process
+from harness.runs.workers import own_process
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Disk, Plan, Plant, Workload, encode_plan
 from nemesis.strategies import generate

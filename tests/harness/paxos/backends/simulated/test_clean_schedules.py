@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from harness.campaigns.tasks import Task, run_batch
-from harness.workers.pool import local_executor
+from harness.runs.workers.pool import local_executor
 from nemesis.plan import MILLISECOND, Workload
 from nemesis.strategies.frame import Frame
 

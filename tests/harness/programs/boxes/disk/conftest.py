@@ -18,11 +18,11 @@ from pathlib import Path
 
 import pytest
 
-from harness.backends.boxes.disk import server
-from harness.backends.boxes.disk.control import DiskControl, DiskEvent
-from harness.backends.boxes.disk.mount import mount
 from harness.backends.isolation.namespaces import Space, die_with_parent, enter_user_namespace, unshare
 from harness.backends.probe.abilities import abilities
+from harness.programs.boxes.disk import server
+from harness.programs.boxes.disk.control import DiskControl, DiskEvent
+from harness.programs.boxes.disk.mount import mount
 
 
 def fork(work: Callable[[], None]) -> int:

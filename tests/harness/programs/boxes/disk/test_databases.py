@@ -15,7 +15,7 @@ from harness.backends.isolation.namespaces import Space, become_user, die_with_p
 from harness.backends.isolation.network import make_shared_network
 from harness.systems.bundled.etcd import CLIENTS, Etcd
 from harness.systems.system import Cluster, Node
-from tests.harness.backends.boxes.disk.conftest import Disk, inside
+from tests.harness.programs.boxes.disk.conftest import Disk, inside
 
 START_S = 60.0
 LIVES = 6

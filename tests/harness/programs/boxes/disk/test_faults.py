@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from harness.backends.boxes.disk.control import DiskGone
-from harness.backends.boxes.disk.plain_folder import STORE, import_folder
 from harness.backends.disk_model.space import Space
 from harness.backends.disk_model.volume import Volume
-from tests.harness.backends.boxes.disk.conftest import Disk, inside, names
-from tests.harness.backends.boxes.disk.test_operations import refused
+from harness.programs.boxes.disk.control import DiskGone
+from harness.programs.boxes.disk.plain_folder import STORE, import_folder
+from tests.harness.programs.boxes.disk.conftest import Disk, inside, names
+from tests.harness.programs.boxes.disk.test_operations import refused
 
 
 def append_and_sync(times: int, sync: bool = True) -> None:

@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 
-from harness.backends.boxes.disk import server
-from harness.backends.boxes.disk.control import DiskGone
 from harness.backends.isolation.namespaces import mount
+from harness.programs.boxes.disk import server
+from harness.programs.boxes.disk.control import DiskGone
 from tests.harness.backends import file_system_cases
-from tests.harness.backends.boxes.disk.conftest import Disk, inside, names
-from tests.harness.backends.boxes.disk.test_operations import refused
+from tests.harness.programs.boxes.disk.conftest import Disk, inside, names
+from tests.harness.programs.boxes.disk.test_operations import refused
 
 LIBC = ctypes.CDLL(None, use_errno=True)
 KEEP_SIZE = 1

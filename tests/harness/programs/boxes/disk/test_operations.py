@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.harness.backends.boxes.disk.conftest import Disk, inside, names
+from tests.harness.programs.boxes.disk.conftest import Disk, inside, names
 
 RENAME_NOREPLACE, RENAME_EXCHANGE = 1, 2
 PUNCH_HOLE_KEEP_SIZE = 3

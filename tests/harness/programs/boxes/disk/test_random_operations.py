@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from harness.backends.disk_model.unsynced import SECTOR_BYTES
-from tests.harness.backends.boxes.disk.conftest import Disk, inside
+from tests.harness.programs.boxes.disk.conftest import Disk, inside
 
 NOT_OPEN = 100_000
 """A descriptor that nobody has."""

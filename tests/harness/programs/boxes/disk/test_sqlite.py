@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.harness.backends.boxes.disk.conftest import Disk, inside
+from tests.harness.programs.boxes.disk.conftest import Disk, inside
 
 COMMITS = 2
 BOUNDARIES_MAX = 200

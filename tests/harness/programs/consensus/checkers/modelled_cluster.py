@@ -9,11 +9,11 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from harness.checkers.case import Case
-from harness.consensus.checkers.printed_record import record_of
-from harness.consensus.history import history_of
+from harness.programs.consensus.checkers.printed_record import record_of
+from harness.programs.consensus.history import history_of
 from harness.record.rows import SUBMISSIONS, Operation, RecordedRun, RowWriter
 from nemesis.plan import SECOND, Timing
-from tests.harness.consensus.checkers.test_checks import HEALED_S, NODES, VOTES, Record, ns
+from tests.harness.programs.consensus.checkers.test_checks import HEALED_S, NODES, VOTES, Record, ns
 
 LEADERLESS = "leaderless"
 FORWARDS = "followers forward"

@@ -4,10 +4,10 @@ import random
 from collections import defaultdict
 from dataclasses import dataclass
 
-from harness.consensus.checkers.ballot_order import readings
-from harness.consensus.checkers.printed_record import Step
-from harness.consensus.checkers.step_order.uncertainty import Gap, Uncertainty
-from harness.consensus.checkers.vote_rules import VoteRules
+from harness.programs.consensus.checkers.ballot_order import readings
+from harness.programs.consensus.checkers.printed_record import Step
+from harness.programs.consensus.checkers.step_order.uncertainty import Gap, Uncertainty
+from harness.programs.consensus.checkers.vote_rules import VoteRules
 from harness.record.log_lines import LogLine
 
 INSTANCES = ("0", "1")

@@ -10,16 +10,16 @@ import math
 import random
 from collections import defaultdict
 
-from harness.consensus.checkers.ballot_order import readings
-from harness.consensus.checkers.mistake_opportunities import Electorate, Observed, count_exposures
-from harness.consensus.checkers.printed_record import Step
-from harness.consensus.checkers.vote_requests import VoteRequests
+from harness.programs.consensus.checkers.ballot_order import readings
+from harness.programs.consensus.checkers.mistake_opportunities import Electorate, Observed, count_exposures
+from harness.programs.consensus.checkers.printed_record import Step
+from harness.programs.consensus.checkers.vote_requests import VoteRequests
 from harness.record import situations
 from harness.record.arrivals import Arrivals, Transmission
 from harness.record.file_operations import write_file_operations
 from harness.record.log_lines import LogLine
 from harness.record.scrubbing import WIRE
-from tests.harness.consensus.checkers.test_checks import Record, ns
+from tests.harness.programs.consensus.checkers.test_checks import Record, ns
 
 MISTAKES = {
     "ignores the reported votes": situations.ADOPTED,

@@ -10,11 +10,11 @@ from unittest.mock import patch
 import msgspec
 
 from harness.backends.output import OutputLog
-from harness.consensus import system as consensus
+from harness.programs.consensus import system as consensus
+from harness.record.redaction.masking import Mask
 from harness.record.rows import FaultEvent
 from harness.record.store import write_environment, write_plan, write_rows
 from harness.record.unmasked_logs import keeping_unmasked_logs
-from harness.redaction.masking import Mask
 from harness.runs.checking import check_run
 from harness.runs.run import scrub
 from harness.systems.loading import declared

@@ -5,7 +5,7 @@ from itertools import product
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.consensus.checkers.acknowledged import Hole, Write, without_room
+from harness.programs.consensus.checkers.acknowledged import Hole, Write, without_room
 
 TIMES = st.integers(0, 12)
 WRITES = st.lists(st.tuples(TIMES, st.integers(0, 4)), max_size=5)

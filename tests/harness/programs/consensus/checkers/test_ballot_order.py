@@ -6,7 +6,7 @@ from itertools import pairwise
 
 import pytest
 
-from harness.consensus.checkers.ballot_order import readings
+from harness.programs.consensus.checkers.ballot_order import readings
 
 SPELLINGS = ["({}, '{}')", "{}:{}", '[{},"{}"]', "Ballot(round={}, node={})", "r{}-{}"]
 IDS = {

@@ -5,11 +5,11 @@ import pytest
 
 from harness.checkers.case import Case
 from harness.checkers.coverage import derive_verdict
-from harness.consensus.checkers.printed_record import record_of
-from harness.consensus.checkers.registry import check_consensus
-from harness.consensus.history import history_of
-from harness.consensus.system import Declaration
-from harness.findings.symptoms import failures_in
+from harness.failures.findings.symptoms import failures_in
+from harness.programs.consensus.checkers.printed_record import record_of
+from harness.programs.consensus.checkers.registry import check_consensus
+from harness.programs.consensus.history import history_of
+from harness.programs.consensus.system import Declaration
 from harness.record.file_operations import FileOperation, write_file_operations
 from harness.record.log_format import LEFT_OUT, THINNED
 from harness.record.results import Verdict

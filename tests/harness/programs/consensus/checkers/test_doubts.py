@@ -2,11 +2,17 @@
 
 import pytest
 
-from harness.consensus.checkers.doubts import Doubt, Doubts
-from harness.consensus.checkers.step_order.activity_timelines import ROUNDING_NS
-from harness.consensus.checkers.step_order.uncertainty import Cause, Gap
-from harness.consensus.checkers.vote_rules import VoteRules
-from tests.harness.consensus.checkers.step_order.given_uncertainty import READING, Given, decision, promise, vote
+from harness.programs.consensus.checkers.doubts import Doubt, Doubts
+from harness.programs.consensus.checkers.step_order.activity_timelines import ROUNDING_NS
+from harness.programs.consensus.checkers.step_order.uncertainty import Cause, Gap
+from harness.programs.consensus.checkers.vote_rules import VoteRules
+from tests.harness.programs.consensus.checkers.step_order.given_uncertainty import (
+    READING,
+    Given,
+    decision,
+    promise,
+    vote,
+)
 
 CRASH = Gap(0, 45)
 QUEUE = Gap(0, 45, has_replied=True, cause=Cause.RELAYED)

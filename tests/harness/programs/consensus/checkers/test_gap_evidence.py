@@ -2,9 +2,9 @@
 
 import pytest
 
-from harness.consensus.checkers.instance_gaps import CONTROL_INSTANCES, Gaps
+from harness.programs.consensus.checkers.instance_gaps import CONTROL_INSTANCES, Gaps
 from nemesis.plan import SECOND, Plan
-from tests.harness.consensus.checkers.test_checks import NODES, VOTES, Record
+from tests.harness.programs.consensus.checkers.test_checks import NODES, VOTES, Record
 
 FAULT_S = 5
 RECOVERED_S = 11

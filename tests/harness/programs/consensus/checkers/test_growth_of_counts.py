@@ -9,14 +9,14 @@ from typing import Any
 
 import pytest
 
-from harness.consensus.checkers.mistake_opportunities import Electorate, Observed, count_exposures
-from harness.consensus.checkers.printed_record import Step
-from harness.consensus.checkers.vote_requests import VoteRequests
-from harness.consensus.checkers.vote_rules import VoteRules
+from harness.programs.consensus.checkers.mistake_opportunities import Electorate, Observed, count_exposures
+from harness.programs.consensus.checkers.printed_record import Step
+from harness.programs.consensus.checkers.vote_requests import VoteRequests
+from harness.programs.consensus.checkers.vote_rules import VoteRules
 from harness.record import situations
 from harness.record.arrivals import Arrivals, Transmission
 from harness.record.log_lines import LogLine
-from tests.harness.consensus.checkers.step_order.given_uncertainty import Given
+from tests.harness.programs.consensus.checkers.step_order.given_uncertainty import Given
 
 ACCEPTORS = ("A", "B", "C")
 ROUND_NS = 100_000_000

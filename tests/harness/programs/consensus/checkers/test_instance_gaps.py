@@ -13,7 +13,7 @@ from harness.backends.probe.abilities import why_no_virtual_time
 from harness.record.excuses import UNLEARNED_INSTANCE
 from harness.record.results import Verdict
 from tests.guilty_twins import guilty_twin
-from tests.harness.consensus.checkers.test_checks import NODES, VOTES, Record
+from tests.harness.programs.consensus.checkers.test_checks import NODES, VOTES, Record
 
 BLAMED = "catch-up/gap"
 WARNED = "warning"

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
-from tests.harness.consensus.checkers.printed_runs import (
+from tests.harness.programs.consensus.checkers.printed_runs import (
     BUGS,
     INSTANCES,
     NODES,

@@ -8,13 +8,13 @@ from typing import NamedTuple
 import pytest
 from msgspec.structs import replace
 
-from harness.checkers.learned_values import MAX_SIDES, LearnedValues
-from harness.consensus.checkers import agreement
-from harness.consensus.checkers.printed_record import record_of
+from harness.checkers.agreement import MAX_SIDES, LearnedValues
+from harness.programs.consensus.checkers import learned_lines as agreement
+from harness.programs.consensus.checkers.printed_record import record_of
 from harness.record.results import Verdict
 from harness.record.rows import FaultEvent
-from tests.harness.consensus.checkers.test_checks import NODES, Record, ns
-from tests.harness.consensus.checkers.test_printed_record import cut_last_line, submit
+from tests.harness.programs.consensus.checkers.test_checks import NODES, Record, ns
+from tests.harness.programs.consensus.checkers.test_printed_record import cut_last_line, submit
 
 VALUES = ("a", "b", "NOOP", "a,b", "b,a", "a,NOOP")
 DECLARATIONS = {"plain": {}, "no-ops": {"no_op": "NOOP"}, "batches": {"no_op": "NOOP", "items": r"\w+"}}

@@ -3,12 +3,12 @@
 import pytest
 from msgspec.structs import replace
 
-from harness.checkers.blackbox.facts import FINISHED_NOTE
 from harness.checkers.case import Case
 from harness.checkers.coverage import derive_verdict
 from harness.checkers.properties import decide
-from harness.consensus.checkers import liveness, quiet_periods
-from harness.consensus.checkers.demands import consensus_demands
+from harness.programs.checks.facts import FINISHED_NOTE
+from harness.programs.consensus.checkers import liveness, quiet_periods
+from harness.programs.consensus.checkers.demands import consensus_demands
 from harness.record.excuses import UNLEARNED_INSTANCE, Excuse
 from harness.record.line_authors import note_author
 from harness.record.properties import Property, Status
@@ -16,8 +16,8 @@ from harness.record.results import Verdict
 from harness.record.rows import FaultEvent
 from nemesis.plan import SECOND, Workload
 from nemesis.targets.child_processes import HIT
-from tests.harness.consensus.checkers.test_checks import HEALED_S, NODES, VOTES, Record, ns
-from tests.harness.consensus.checkers.test_printed_record import submit
+from tests.harness.programs.consensus.checkers.test_checks import HEALED_S, NODES, VOTES, Record, ns
+from tests.harness.programs.consensus.checkers.test_printed_record import submit
 
 PROGRESS, CATCH_UP = liveness.check_progress, liveness.check_catch_up
 RECOVERY_S = 5

@@ -7,9 +7,9 @@ from itertools import pairwise
 import pytest
 
 from harness.checkers.recorded.availability import check, service_level_of
-from harness.consensus.checkers.leaders import terms_of
+from harness.programs.consensus.checkers.leaders import terms_of
 from nemesis.plan import SECOND
-from tests.harness.consensus.checkers.modelled_cluster import (
+from tests.harness.programs.consensus.checkers.modelled_cluster import (
     FORWARDS,
     IGNORES,
     LEADERLESS,
@@ -20,7 +20,7 @@ from tests.harness.consensus.checkers.modelled_cluster import (
     ModelledCluster,
     first_learned_s,
 )
-from tests.harness.consensus.checkers.test_checks import HEALED_S
+from tests.harness.programs.consensus.checkers.test_checks import HEALED_S
 
 RATES = (2, 20, pytest.param(5, marks=pytest.mark.nightly), pytest.param(100, marks=pytest.mark.nightly))
 SEEDS = (0, *(pytest.param(seed, marks=pytest.mark.nightly) for seed in range(1, 6)))

@@ -5,10 +5,10 @@ from functools import cache
 
 import pytest
 
-from harness.consensus.checkers import votes
-from harness.consensus.checkers.situations import counts
+from harness.programs.consensus.checkers import votes
+from harness.programs.consensus.checkers.situations import counts
 from harness.record import situations
-from tests.harness.consensus.checkers.planted_cluster import MISTAKES, PlantedCluster
+from tests.harness.programs.consensus.checkers.planted_cluster import MISTAKES, PlantedCluster
 
 COUNT = 10
 NEARLY_ALWAYS = 0.9

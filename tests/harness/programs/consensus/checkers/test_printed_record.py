@@ -4,10 +4,10 @@ from itertools import permutations
 
 import pytest
 
-from harness.consensus.checkers.printed_record import ONLY_INSTANCE, record_of
+from harness.programs.consensus.checkers.printed_record import ONLY_INSTANCE, record_of
 from harness.record.rows import SUBMISSIONS, Operation, RowWriter
 from nemesis.plan import SECOND
-from tests.harness.consensus.checkers.test_checks import NODES, VOTES, Record, ns
+from tests.harness.programs.consensus.checkers.test_checks import NODES, VOTES, Record, ns
 
 
 def submit(record, offers):

@@ -7,11 +7,11 @@ import pytest
 import harness
 from benchmarks.own_paxos.catalogue import PROGRAMS
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.consensus.checkers import votes
+from harness.programs.consensus.checkers import votes
 from harness.record import situations
 from harness.record.results import Verdict
-from tests.harness.consensus.checkers.modelled_raft import ModelledRaft
-from tests.harness.consensus.checkers.test_checks import VOTES, Record
+from tests.harness.programs.consensus.checkers.modelled_raft import ModelledRaft
+from tests.harness.programs.consensus.checkers.test_checks import VOTES, Record
 
 SYSTEM = str(PROGRAMS / "raft/system.py")
 needs_virtual_time = pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")

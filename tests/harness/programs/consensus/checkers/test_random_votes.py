@@ -6,10 +6,10 @@ from typing import NamedTuple
 
 import pytest
 
-from harness.consensus.checkers import votes
+from harness.programs.consensus.checkers import votes
 from harness.record.results import Verdict
 from nemesis.plan import SECOND
-from tests.harness.consensus.checkers.test_checks import NODES, VOTES, Record
+from tests.harness.programs.consensus.checkers.test_checks import NODES, VOTES, Record
 
 QUORUM = 2
 UNSAFE = {"vote/contradicts-quorum", "vote/unsafe-value"}

@@ -4,13 +4,13 @@ import pytest
 from msgspec.structs import replace
 
 from harness.checkers.case import Case
-from harness.consensus.checkers import agreement
-from harness.consensus.checkers.situations import counts
+from harness.programs.consensus.checkers import learned_lines as agreement
+from harness.programs.consensus.checkers.situations import counts
 from harness.record.results import Verdict
 from nemesis.plan import Pace
 from nemesis.strategies.explored import HINDERED
-from tests.harness.consensus.checkers.test_checks import HEALED_S, Record
-from tests.harness.consensus.checkers.test_printed_record import submit
+from tests.harness.programs.consensus.checkers.test_checks import HEALED_S, Record
+from tests.harness.programs.consensus.checkers.test_printed_record import submit
 
 
 @pytest.mark.parametrize(

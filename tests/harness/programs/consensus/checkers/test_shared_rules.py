@@ -8,7 +8,7 @@ from harness.record.excuses import DATA_ELSEWHERE, Excuse
 from harness.record.results import Verdict
 from harness.record.rows import FaultEvent
 from tests.guilty_twins import guilty_twin
-from tests.harness.consensus.checkers.test_checks import HEALED_S, Record, ns
+from tests.harness.programs.consensus.checkers.test_checks import HEALED_S, Record, ns
 
 
 @pytest.fixture

@@ -2,12 +2,12 @@
 
 import pytest
 
-from harness.consensus.checkers.liveness import check_catch_up, check_progress
+from harness.programs.consensus.checkers.liveness import check_catch_up, check_progress
 from harness.record.excuses import SILENT_AGENT
 from harness.record.results import Verdict
 from harness.record.rows import SUBMISSIONS, Operation, RowWriter
 from tests.guilty_twins import guilty_twin
-from tests.harness.consensus.checkers.test_checks import NODES, VOTES, Record, ns
+from tests.harness.programs.consensus.checkers.test_checks import NODES, VOTES, Record, ns
 
 PROBES_S = (11, 11.25, 11.5, 11.75, 12, 12.25)
 

@@ -6,15 +6,15 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from harness.consensus.checkers.registry import not_tried
-from harness.consensus.checkers.situations import count_ballot_situations, counts
+from harness.programs.consensus.checkers.registry import not_tried
+from harness.programs.consensus.checkers.situations import count_ballot_situations, counts
 from harness.record import situations
 from harness.record.rows import SUBMISSIONS, Operation, RowWriter
 from harness.record.scope import Scope
 from harness.record.scrubbing import WIRE
 from harness.record.situations import never_happened, situation_lines
-from tests.harness.consensus.checkers.paxos_variants import Model, Variant
-from tests.harness.consensus.checkers.test_checks import NODES, VOTES, Record, ns
+from tests.harness.programs.consensus.checkers.paxos_variants import Model, Variant
+from tests.harness.programs.consensus.checkers.test_checks import NODES, VOTES, Record, ns
 
 OF_VOTES = (
     situations.SECOND_BALLOT,

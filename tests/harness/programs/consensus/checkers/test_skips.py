@@ -2,10 +2,10 @@
 
 import pytest
 
-from harness.consensus.checkers.situations import counts
+from harness.programs.consensus.checkers.situations import counts
 from harness.record.situations import DISTURBED_SKIPS, SKIPS, never_happened, situation_lines
 from nemesis.strategies.explored import skips_after
-from tests.harness.consensus.checkers.test_checks import NODES, Record
+from tests.harness.programs.consensus.checkers.test_checks import NODES, Record
 
 
 def counted(tmp_path, missed, faults=(), is_declared=True):

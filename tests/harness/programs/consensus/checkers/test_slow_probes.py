@@ -4,11 +4,11 @@ import pytest
 from msgspec.structs import replace
 
 from harness.checkers.case import Case
-from harness.consensus.checkers.liveness import check_catch_up, check_progress, probing_ns
+from harness.programs.consensus.checkers.liveness import check_catch_up, check_progress, probing_ns
 from harness.record.results import Verdict
 from harness.record.rows import SUBMISSIONS, Operation, RowWriter
 from nemesis.plan import SECOND, Workload
-from tests.harness.consensus.checkers.test_checks import HEALED_S, NODES, Record, ns
+from tests.harness.programs.consensus.checkers.test_checks import HEALED_S, NODES, Record, ns
 
 SLOW = Workload(clients=1, rate=0.1)
 

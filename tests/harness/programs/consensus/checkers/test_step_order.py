@@ -8,7 +8,7 @@ from harness.record.excuses import STEP_IN_DOUBT
 from harness.record.results import Verdict
 from harness.record.rows import SUBMISSIONS, Operation, RowWriter
 from tests.guilty_twins import guilty_twin
-from tests.harness.consensus.checkers.test_checks import NODES, VOTES, Record, ns
+from tests.harness.programs.consensus.checkers.test_checks import NODES, VOTES, Record, ns
 
 WHOLE_PROCESS = (Act.REST, Act.NODE_REST, Act.CRASH)
 HANDLED = "receive, store, sync, {}, send, wait, rest, node_rest"

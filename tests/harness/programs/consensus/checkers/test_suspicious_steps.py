@@ -2,12 +2,12 @@
 
 import pytest
 
-from harness.consensus.checkers.situations import counts
+from harness.programs.consensus.checkers.situations import counts
 from harness.record import situations
 from harness.record.excuses import SUSPICIOUS_STEP
 from tests.guilty_twins import guilty_twin
-from tests.harness.consensus.checkers.planted_cluster import PlantedCluster
-from tests.harness.consensus.checkers.test_checks import VOTES, Record
+from tests.harness.programs.consensus.checkers.planted_cluster import PlantedCluster
+from tests.harness.programs.consensus.checkers.test_checks import VOTES, Record
 
 SUSPICIOUS = (situations.SUSPICIOUS_IN_INCARNATION, situations.SUSPICIOUS_ACROSS_RESTART)
 

@@ -10,10 +10,10 @@ import pytest
 
 import harness
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.consensus.checkers.situations import counts
+from harness.programs.consensus.checkers.situations import counts
 from harness.record import situations
-from tests.harness.consensus.checkers.counting_paxos import ENCODINGS
-from tests.harness.consensus.checkers.planted_cluster import PlantedCluster
+from tests.harness.programs.consensus.checkers.counting_paxos import ENCODINGS
+from tests.harness.programs.consensus.checkers.planted_cluster import PlantedCluster
 
 SYSTEM = r"""
 import socket, sys

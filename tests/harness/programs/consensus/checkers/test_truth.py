@@ -7,8 +7,8 @@ import pytest
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.record.activity import Act, read_activity
 from harness.record.excuses import STEP_IN_DOUBT
-from tests.harness.consensus.checkers.truth import trials
-from tests.harness.consensus.checkers.truth.program import HANDLINGS, ONE_BY_ONE, PRINTERS, Style
+from tests.harness.programs.consensus.checkers.truth import trials
+from tests.harness.programs.consensus.checkers.truth.program import HANDLINGS, ONE_BY_ONE, PRINTERS, Style
 
 needs_virtual_time = pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")
 

@@ -4,13 +4,13 @@ from random import Random
 
 import pytest
 
-from harness.consensus.checkers import validity
-from harness.consensus.checkers.step_order.uncertainty import Gap, Uncertainty
-from harness.consensus.checkers.submission_times import Submissions
+from harness.programs.consensus.checkers import validity
+from harness.programs.consensus.checkers.step_order.uncertainty import Gap, Uncertainty
+from harness.programs.consensus.checkers.submission_times import Submissions
 from harness.record.results import Verdict
 from nemesis.plan import SECOND
-from tests.harness.consensus.checkers.test_checks import NODES, Record
-from tests.harness.consensus.checkers.test_printed_record import submit
+from tests.harness.programs.consensus.checkers.test_checks import NODES, Record
+from tests.harness.programs.consensus.checkers.test_printed_record import submit
 
 ITEMS = ("a", "b", "c")
 

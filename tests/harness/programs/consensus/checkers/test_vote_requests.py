@@ -5,8 +5,8 @@ import math
 
 import pytest
 
-from harness.consensus.checkers.printed_record import Step
-from harness.consensus.checkers.vote_requests import SAMPLES, Phase2, VoteRequests
+from harness.programs.consensus.checkers.printed_record import Step
+from harness.programs.consensus.checkers.vote_requests import SAMPLES, Phase2, VoteRequests
 from harness.record.arrivals import Arrivals, Transmission
 from harness.record.log_lines import LogLine
 from nemesis.plan import MILLISECOND

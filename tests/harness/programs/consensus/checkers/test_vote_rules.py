@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.harness.consensus.checkers.paxos_variants import Model, Variant
+from tests.harness.programs.consensus.checkers.paxos_variants import Model, Variant
 
 
 @pytest.mark.parametrize("seeds", [range(100), pytest.param(range(100, 10_000), marks=pytest.mark.nightly)], ids=str)

@@ -18,8 +18,8 @@ from harness.record.store import add_faults
 from harness.runs.checking import check_run
 from tests.guilty_twins import guilty_twin
 from tests.harness.campaigns.provoked_bugs import InThisProcess
-from tests.harness.consensus.checkers.printed_runs import Print, checked_run, prints_of, record_ns
 from tests.harness.failures.reproducing.bug_model import plan_of
+from tests.harness.programs.consensus.checkers.printed_runs import Print, checked_run, prints_of, record_ns
 
 PADDED_VOTE = Print(9, "n2", "accepted slot=  3 ballot=7000002 x")
 

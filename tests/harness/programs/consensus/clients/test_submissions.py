@@ -11,10 +11,10 @@ from types import SimpleNamespace
 import pytest
 
 from harness import Consensus, Refused
-from harness.clients import rate_limit
-from harness.consensus.checkers.printed_record import ConsensusRecord
-from harness.consensus.clients import submissions
-from harness.consensus.system import Declaration
+from harness.programs.clients import rate_limit
+from harness.programs.consensus.checkers.printed_record import ConsensusRecord
+from harness.programs.consensus.clients import submissions
+from harness.programs.consensus.system import Declaration
 from harness.record.log_lines import Logs
 from harness.record.rows import SUBMISSIONS, RowWriter
 from harness.systems.system import Cluster, Node

@@ -16,9 +16,9 @@ from pathlib import Path
 
 import msgpack
 
-from harness.consensus.checkers.printed_record import ConsensusRecord
-from harness.consensus.system import Declaration
 from harness.failures.explaining.evidence import Evidence
+from harness.programs.consensus.checkers.printed_record import ConsensusRecord
+from harness.programs.consensus.system import Declaration
 from harness.record.log_lines import Logs
 from harness.record.observations import Message, Receipt
 from nemesis.plan import MILLISECOND, SECOND

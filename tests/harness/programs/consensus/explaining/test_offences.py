@@ -4,14 +4,14 @@ from types import SimpleNamespace
 
 from msgspec.structs import replace
 
-from harness.consensus.explaining.agent_names import AgentNames
-from harness.consensus.explaining.conversation import Conversation
-from harness.consensus.explaining.dispute import dispute_of
-from harness.consensus.explaining.sentences import Sentences
-from harness.consensus.explaining.story import Story
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.payloads import Payloads
-from tests.harness.consensus.checkers.test_checks import VOTES, Record, ns
+from harness.programs.consensus.explaining.agent_names import AgentNames
+from harness.programs.consensus.explaining.conversation import Conversation
+from harness.programs.consensus.explaining.dispute import dispute_of
+from harness.programs.consensus.explaining.sentences import Sentences
+from harness.programs.consensus.explaining.story import Story
+from tests.harness.programs.consensus.checkers.test_checks import VOTES, Record, ns
 
 PHASE_1 = ["n1 promised 1", "n2 promised 1"]
 

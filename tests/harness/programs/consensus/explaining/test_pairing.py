@@ -4,15 +4,22 @@ from collections import Counter
 
 import pytest
 
-from harness.consensus.explaining.agent_names import AgentNames
-from harness.consensus.explaining.conversation import Conversation
-from harness.consensus.explaining.dispute import Dispute, prints_in
-from harness.consensus.explaining.message_content import split
-from harness.consensus.explaining.sentences import Sentences
-from harness.consensus.explaining.story import Story
-from harness.consensus.explaining.timeline import Timeline
 from harness.failures.explaining.payloads import Payloads
-from tests.harness.consensus.explaining.generated_paxos import END_NS, INSTANCES, STYLES, Style, Trace, scrambled
+from harness.programs.consensus.explaining.agent_names import AgentNames
+from harness.programs.consensus.explaining.conversation import Conversation
+from harness.programs.consensus.explaining.dispute import Dispute, prints_in
+from harness.programs.consensus.explaining.message_content import split
+from harness.programs.consensus.explaining.sentences import Sentences
+from harness.programs.consensus.explaining.story import Story
+from harness.programs.consensus.explaining.timeline import Timeline
+from tests.harness.programs.consensus.explaining.generated_paxos import (
+    END_NS,
+    INSTANCES,
+    STYLES,
+    Style,
+    Trace,
+    scrambled,
+)
 
 SEEDS = range(2)
 

@@ -4,19 +4,19 @@ import xmlrpc.client
 
 import pytest
 
-from harness.consensus.checkers.printed_record import ConsensusRecord
-from harness.consensus.checkers.votes import InstanceVotes
-from harness.consensus.explaining.agent_names import AgentNames
-from harness.consensus.explaining.conversation import Conversation
-from harness.consensus.explaining.disks import Disks
-from harness.consensus.explaining.dispute import Dispute, Offence, prints_in
-from harness.consensus.explaining.sentences import Sentences
-from harness.consensus.explaining.story import Story
-from harness.consensus.explaining.timeline import Timeline
-from harness.consensus.system import Declaration
 from harness.failures.explaining.decoding.framing import decode
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.payloads import Payloads
+from harness.programs.consensus.checkers.printed_record import ConsensusRecord
+from harness.programs.consensus.checkers.votes import InstanceVotes
+from harness.programs.consensus.explaining.agent_names import AgentNames
+from harness.programs.consensus.explaining.conversation import Conversation
+from harness.programs.consensus.explaining.disks import Disks
+from harness.programs.consensus.explaining.dispute import Dispute, Offence, prints_in
+from harness.programs.consensus.explaining.sentences import Sentences
+from harness.programs.consensus.explaining.story import Story
+from harness.programs.consensus.explaining.timeline import Timeline
+from harness.programs.consensus.system import Declaration
 from harness.record.log_lines import Logs
 from harness.record.observations import FileCall, FileUndone, Lifecycle, Message, Receipt
 from nemesis.plan import MILLISECOND, SECOND

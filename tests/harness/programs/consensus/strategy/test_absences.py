@@ -5,8 +5,7 @@ import random
 import pytest
 from msgspec.structs import replace
 
-from nemesis.plan import MILLISECOND, SECOND, Pace
-from nemesis.strategies.consensus.circumstances import (
+from harness.programs.consensus.strategy.circumstances import (
     DENSE,
     THEME_PERIOD,
     Circumstances,
@@ -16,12 +15,13 @@ from nemesis.strategies.consensus.circumstances import (
     load_of,
     with_theme,
 )
-from nemesis.strategies.consensus.program import Printed, Program
-from nemesis.strategies.consensus.run import Run
-from nemesis.strategies.consensus.search import search_faults
-from nemesis.strategies.consensus.time_scale import TimeScale
+from harness.programs.consensus.strategy.program import Printed, Program
+from harness.programs.consensus.strategy.run import Run
+from harness.programs.consensus.strategy.search import search_faults
+from harness.programs.consensus.strategy.time_scale import TimeScale
+from nemesis.plan import MILLISECOND, SECOND, Pace
 from nemesis.strategies.explored import LAGS, Progress, skips_after
-from tests.nemesis.strategies.consensus.test_search import THREE_REPLICAS, check_within, generated_model
+from tests.harness.programs.consensus.strategy.test_search import THREE_REPLICAS, check_within, generated_model
 
 SCALE = TimeScale(Pace(latency_ns=MILLISECOND, takeover_ns=SECOND))
 WITH_SNAPSHOTS = Program(THREE_REPLICAS, SCALE, Printed(skips_instances=True))

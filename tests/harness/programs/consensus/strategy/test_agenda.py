@@ -7,17 +7,17 @@ from unittest import mock
 import msgspec
 import pytest
 
-from harness.consensus.planning import AIMS
+from harness.programs.consensus.planning import AIMS
+from harness.programs.consensus.strategy.agenda import MAX_STEERING, PAIRS, PAIRS_SHARE, PLAIN, PLAIN_SHARE, Agenda
+from harness.programs.consensus.strategy.chains import MAX_STOPS, Chain, Point, Restart, Stop, plain_chains
+from harness.programs.consensus.strategy.program import Printed, Program
+from harness.programs.consensus.strategy.time_scale import TimeScale
+from harness.programs.consensus.strategy.variations import variations_for
 from nemesis.draws import stream
 from nemesis.plan import SECOND, Pace
-from nemesis.strategies.consensus.agenda import MAX_STEERING, PAIRS, PAIRS_SHARE, PLAIN, PLAIN_SHARE, Agenda
-from nemesis.strategies.consensus.chains import MAX_STOPS, Chain, Point, Restart, Stop, plain_chains
-from nemesis.strategies.consensus.program import Printed, Program
-from nemesis.strategies.consensus.time_scale import TimeScale
-from nemesis.strategies.consensus.variations import variations_for
 from nemesis.strategies.explored import Explored, Progress, Yield, without_ending
-from tests.nemesis.strategies.consensus.test_search import ALL_STEPS, THREE_REPLICAS, WITH_LEADER, faults_of
-from tests.nemesis.strategies.consensus.test_variations import QUORUM, VOTE
+from tests.harness.programs.consensus.strategy.test_search import ALL_STEPS, THREE_REPLICAS, WITH_LEADER, faults_of
+from tests.harness.programs.consensus.strategy.test_variations import QUORUM, VOTE
 
 SCALE = TimeScale(Pace(takeover_ns=SECOND, renames=True))
 SEEDS = range(12)
@@ -128,7 +128,7 @@ def test_seeds_begin_with_different_families_and_different_chains_of_one_size():
 
 
 def test_program_without_variations_gets_only_plain_chains(monkeypatch):
-    monkeypatch.setattr("nemesis.strategies.consensus.agenda.variations_for", lambda _: [])
+    monkeypatch.setattr("harness.programs.consensus.strategy.agenda.variations_for", lambda _: [])
     agenda = agenda_for(ALL_STEPS)
     assert {*islice(agenda, 20), agenda.sample()} <= set(plain_chains(ALL_STEPS))
 

@@ -5,15 +5,15 @@ from itertools import pairwise
 import pytest
 from msgspec.structs import replace
 
+from harness.programs.consensus.strategy.chain_faults import episode_faults
+from harness.programs.consensus.strategy.chains import Company, Ending, Point, Restart, Stop, Victim, Way, plain_chains
+from harness.programs.consensus.strategy.program import Printed
 from nemesis.draws import stream
 from nemesis.faults.fault import LONGEST_NS
 from nemesis.plan import SECOND
-from nemesis.strategies.consensus.chain_faults import episode_faults
-from nemesis.strategies.consensus.chains import Company, Ending, Point, Restart, Stop, Victim, Way, plain_chains
-from nemesis.strategies.consensus.program import Printed
 from nemesis.tolerance.fault_model import USUAL_KINDS
-from tests.nemesis.strategies.consensus.test_search import ALL_STEPS, WITH_LEADER
-from tests.nemesis.strategies.consensus.test_variations import (
+from tests.harness.programs.consensus.strategy.test_search import ALL_STEPS, WITH_LEADER
+from tests.harness.programs.consensus.strategy.test_variations import (
     MUTE_VOTE,
     NO_PROMISE,
     PACE,

@@ -5,12 +5,12 @@ from itertools import combinations
 import pytest
 from msgspec.structs import replace
 
+from harness.programs.consensus.strategy.circumstances import Links, circumstances_of, load_of
+from harness.programs.consensus.strategy.program import Program
+from harness.programs.consensus.strategy.time_scale import TimeScale
 from nemesis.plan import MILLISECOND, SECOND, Pace
-from nemesis.strategies.consensus.circumstances import Links, circumstances_of, load_of
-from nemesis.strategies.consensus.program import Program
-from nemesis.strategies.consensus.time_scale import TimeScale
 from nemesis.tolerance.fault_model import allowed_kinds
-from tests.nemesis.strategies.consensus.test_search import ALL_STEPS, THREE_REPLICAS, faults_of
+from tests.harness.programs.consensus.strategy.test_search import ALL_STEPS, THREE_REPLICAS, faults_of
 
 SCALE = TimeScale(Pace(latency_ns=MILLISECOND, takeover_ns=SECOND))
 PROGRAM = Program(THREE_REPLICAS, SCALE, ALL_STEPS)

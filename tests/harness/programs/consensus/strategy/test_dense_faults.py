@@ -5,17 +5,17 @@ from itertools import groupby
 import pytest
 from msgspec.structs import replace
 
+from harness.programs.consensus.strategy.circumstances import circumstances_of
+from harness.programs.consensus.strategy.dense_faults import dense_faults
+from harness.programs.consensus.strategy.program import Program
+from harness.programs.consensus.strategy.run import Run
+from harness.programs.consensus.strategy.search import search_faults
+from harness.programs.consensus.strategy.time_scale import TimeScale
 from nemesis.draws import stream
 from nemesis.plan import MILLISECOND, SECOND, Pace
-from nemesis.strategies.consensus.circumstances import circumstances_of
-from nemesis.strategies.consensus.dense_faults import dense_faults
-from nemesis.strategies.consensus.program import Program
-from nemesis.strategies.consensus.run import Run
-from nemesis.strategies.consensus.search import search_faults
-from nemesis.strategies.consensus.time_scale import TimeScale
 from nemesis.strategies.explored import DENSE_FAULTS, MINORITY_DOWN, WAIT_FOR_LEARNERS, Progress
 from nemesis.tolerance.fault_model import allowed_kinds
-from tests.nemesis.strategies.consensus.test_search import THREE_REPLICAS, WITH_LEADER
+from tests.harness.programs.consensus.strategy.test_search import THREE_REPLICAS, WITH_LEADER
 
 PACE = Pace(latency_ns=MILLISECOND, takeover_ns=SECOND)
 PROGRAM = Program(THREE_REPLICAS, TimeScale(PACE), WITH_LEADER)

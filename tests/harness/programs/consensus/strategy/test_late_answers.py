@@ -5,16 +5,16 @@ import random
 import pytest
 from msgspec.structs import replace
 
+from harness.programs.consensus.strategy.circumstances import circumstances_of, with_theme
+from harness.programs.consensus.strategy.late_answers import DEPOSED_LEADER, deposed_leader
+from harness.programs.consensus.strategy.program import Printed, Program
+from harness.programs.consensus.strategy.run import Run
+from harness.programs.consensus.strategy.search import search_faults
+from harness.programs.consensus.strategy.time_scale import TimeScale
 from nemesis.faults import only_delays
 from nemesis.plan import MILLISECOND, SECOND, Pace
-from nemesis.strategies.consensus.circumstances import circumstances_of, with_theme
-from nemesis.strategies.consensus.late_answers import DEPOSED_LEADER, deposed_leader
-from nemesis.strategies.consensus.program import Printed, Program
-from nemesis.strategies.consensus.run import Run
-from nemesis.strategies.consensus.search import search_faults
-from nemesis.strategies.consensus.time_scale import TimeScale
 from nemesis.strategies.explored import Progress
-from tests.nemesis.strategies.consensus.test_search import THREE_REPLICAS, check_within, generated_model
+from tests.harness.programs.consensus.strategy.test_search import THREE_REPLICAS, check_within, generated_model
 
 SCALE = TimeScale(Pace(latency_ns=MILLISECOND, takeover_ns=SECOND, renames=True))
 SERVICE = Program(THREE_REPLICAS, SCALE, Printed(skips_instances=True), has_clients=True, extra_rate=20)

@@ -4,14 +4,14 @@ import random
 
 import pytest
 
-from harness.consensus.fault_model import in_flight_within
+from harness.programs.consensus.fault_model import in_flight_within
+from harness.programs.consensus.strategy.circumstances import circumstances_of
+from harness.programs.consensus.strategy.one_by_one import one_by_one
+from harness.programs.consensus.strategy.program import Printed, Program
+from harness.programs.consensus.strategy.run import Run
+from harness.programs.consensus.strategy.search import search_faults
+from harness.programs.consensus.strategy.time_scale import TimeScale
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Pace, Plan, SystemUsed, validate
-from nemesis.strategies.consensus.circumstances import circumstances_of
-from nemesis.strategies.consensus.one_by_one import one_by_one
-from nemesis.strategies.consensus.program import Printed, Program
-from nemesis.strategies.consensus.run import Run
-from nemesis.strategies.consensus.search import search_faults
-from nemesis.strategies.consensus.time_scale import TimeScale
 from nemesis.strategies.explored import HINDERED, Progress
 from nemesis.tolerance.fault_model import USUAL_KINDS, FaultModel, allowed_kinds
 

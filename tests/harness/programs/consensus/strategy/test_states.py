@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from nemesis.strategies.consensus.states import RESTARTED, Step, states_in
+from harness.programs.consensus.strategy.states import RESTARTED, Step, states_in
 
 
 def promise(agent, ballot, instance="7"):

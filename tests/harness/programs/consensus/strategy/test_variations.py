@@ -3,13 +3,13 @@
 import pytest
 from msgspec.structs import replace
 
+from harness.programs.consensus.strategy import aims
+from harness.programs.consensus.strategy.chains import Chain, Company, Point, Restart, Stop, Victim, Way, plain_chains
+from harness.programs.consensus.strategy.program import Printed, Program
+from harness.programs.consensus.strategy.time_scale import TimeScale
+from harness.programs.consensus.strategy.variations import WITH_CRASHES, WITHOUT_CRASHES, variations_for
 from nemesis.plan import SECOND, Pace
-from nemesis.strategies.consensus import aims
-from nemesis.strategies.consensus.chains import Chain, Company, Point, Restart, Stop, Victim, Way, plain_chains
-from nemesis.strategies.consensus.program import Printed, Program
-from nemesis.strategies.consensus.time_scale import TimeScale
-from nemesis.strategies.consensus.variations import WITH_CRASHES, WITHOUT_CRASHES, variations_for
-from tests.nemesis.strategies.consensus.test_search import ALL_STEPS, THREE_REPLICAS, WITH_LEADER
+from tests.harness.programs.consensus.strategy.test_search import ALL_STEPS, THREE_REPLICAS, WITH_LEADER
 
 SIX = tuple(f"n{number}" for number in range(1, 7))
 SIX_REPLICAS = replace(THREE_REPLICAS, roles={"": SIX}, needed={"": 4}, restarting=SIX, takers=SIX)

@@ -8,7 +8,7 @@ import pytest
 import harness
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.errors import UserError
-from harness.workers.deadline import OutOfTime
+from harness.runs.workers.deadline import OutOfTime
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(why_no_virtual_time()), reason="virtual time")]
 
@@ -130,7 +130,7 @@ def test_stall_in_the_trial_of_a_search_is_a_finding(tmp_path, monkeypatch):
 
 @pytest.mark.sampled
 def test_failure_is_kept_if_the_time_limit_ends_the_trial(tmp_path, monkeypatch):
-    monkeypatch.setattr("harness.consensus.trial.trial_runs.measure_pace", use_up_the_time)
+    monkeypatch.setattr("harness.programs.consensus.trial.trial_runs.measure_pace", use_up_the_time)
     system = harmed_in_the_trial(tmp_path, monkeypatch, "panic")
     result = harness.simulate(system, runs=1, jobs=1, fail_fast=True, explain=False, store=tmp_path / "store")
     assert (result.verdict, result.findings[0].rule.partition("/")[0]) == ("FAIL", "crash")

@@ -4,9 +4,9 @@ import shutil
 import msgspec
 import pytest
 
-from harness import cli
 from harness.backends.probe.abilities import why_no_virtual_time
-from nemesis.strategies.storm.table.summary import TableSummary
+from harness.commands import cli
+from nemesis.search_memory.table.summary import TableSummary
 
 
 @pytest.fixture

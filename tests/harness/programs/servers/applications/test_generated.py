@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from nemesis.strategies.storm.table.requests import WATCH_NS
+from harness.programs.servers.storm.table.requests import WATCH_NS
 from tests.guilty_twins import guilty_twin
-from tests.harness.backends.virtual.requests.queue_stack import BUGS, DESIGNS
+from tests.harness.programs.servers.applications.queue_stack import BUGS, DESIGNS
 
 pytestmark = pytest.mark.slow
 STACK = Path(__file__).with_name("queue_stack.py")

@@ -8,11 +8,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.backends.virtual.requests.protocols import UNREADABLE, RequestReader
-from harness.backends.virtual.requests.sql import statements_in
-from harness.backends.virtual.requests.subjects import Subjects
-from harness.backends.virtual.requests.tally import Tally
-from harness.redaction.masking import Mask
+from harness.programs.servers.applications.protocols import UNREADABLE, RequestReader
+from harness.programs.servers.applications.sql import statements_in
+from harness.programs.servers.applications.subjects import Subjects
+from harness.programs.servers.applications.tally import Tally
+from harness.record.redaction.masking import Mask
 from nemesis.triggers import event_of
 from nemesis.triggers.request_steps import RequestStep
 

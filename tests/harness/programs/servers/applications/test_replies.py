@@ -4,8 +4,8 @@ import random
 
 import pytest
 
-from harness.backends.virtual.requests.protocols import RequestReader
-from tests.harness.backends.virtual.requests.test_protocols import postgres
+from harness.programs.servers.applications.protocols import RequestReader
+from tests.harness.programs.servers.applications.test_protocols import postgres
 
 
 def mysql(number, body):

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from harness import cli
+from harness.commands import cli
 from harness.record.explanation import find_explanation
 from harness.stored.plans import load_plan
 

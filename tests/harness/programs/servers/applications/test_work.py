@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.backends.virtual.network.tcp_segments import OPEN
-from harness.backends.virtual.requests.work import Operation, Works
+from harness.programs.servers.applications.work import Operation, Works
+from harness.programs.virtual.network.tcp_segments import OPEN
 
 
 class Part:

@@ -2,8 +2,8 @@ from functools import cache
 
 import pytest
 
-from harness.workloads.specified.description import describe
-from harness.workloads.specified.workload import SpecifiedWorkload, workload_of
+from harness.programs.servers.specifications.description import describe
+from harness.programs.servers.specifications.workload import SpecifiedWorkload, workload_of
 
 
 @cache

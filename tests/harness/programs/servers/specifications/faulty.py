@@ -2,10 +2,10 @@
 
 import copy
 
+from harness.programs.servers.specifications.execution import execute
 from harness.workloads.equality.states import fingerprint
-from harness.workloads.specified.execution import execute
 from harness.workloads.specified.values import plain
-from tests.harness.workloads.specified.simulated import Service, simulate
+from tests.harness.programs.servers.specifications.simulated import Service, simulate
 
 HEALTHY_CALLS = 20
 

@@ -6,12 +6,12 @@ import itertools
 import random
 
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, freeze
-from harness.checkers.linearizability.specified.model import SpecifiedModel
-from harness.workloads.specified.description import describe
-from harness.workloads.specified.dry_run import InventingChooser
-from harness.workloads.specified.execution import execute
+from harness.programs.servers.specifications.checking.model import SpecifiedModel
+from harness.programs.servers.specifications.description import describe
+from harness.programs.servers.specifications.dry_run import InventingChooser
+from harness.programs.servers.specifications.execution import execute
+from harness.programs.servers.specifications.workload import workload_of
 from harness.workloads.specified.values import plain
-from harness.workloads.specified.workload import workload_of
 
 
 def check(class_, history):

@@ -6,14 +6,14 @@ from dataclasses import dataclass
 import pytest
 
 from harness import Specification, operation, unique
-from harness.checkers.linearizability.specified import model
-from harness.checkers.linearizability.specified.invocations import by_object
-from harness.checkers.linearizability.specified.listing_proof import refuted_read
-from harness.checkers.linearizability.specified.runner import Runner
-from harness.workloads.specified.description import describe
-from harness.workloads.specified.states import Copier
+from harness.programs.servers.specifications.checking import model
+from harness.programs.servers.specifications.checking.invocations import by_object
+from harness.programs.servers.specifications.checking.listing_proof import refuted_read
+from harness.programs.servers.specifications.checking.runner import Runner
+from harness.programs.servers.specifications.description import describe
+from harness.programs.servers.specifications.states import Copier
 from harness.workloads.specified.values import plain
-from tests.harness.workloads.specified.simulated import check, history_of
+from tests.harness.programs.servers.specifications.simulated import check, history_of
 
 BURST_END = 1_000_000
 

@@ -12,16 +12,25 @@ from harness import ANY, Specification, UserError, invariant, operation, unique
 from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.history import History
 from harness.checkers.linearizability.outcome import to_check_result
-from harness.checkers.linearizability.specified import model
-from harness.checkers.linearizability.specified.invocations import thaw
-from harness.checkers.linearizability.specified.repairs import Step
-from harness.checkers.linearizability.specified.witness import Witness
+from harness.programs.servers.specifications.checking import model
+from harness.programs.servers.specifications.checking.invocations import thaw
+from harness.programs.servers.specifications.checking.repairs import Step
+from harness.programs.servers.specifications.checking.witness import Witness
 from harness.record.excuses import suspicion
 from harness.workloads.equality.results import matches
 from harness.workloads.specified.values import plain, raised
 from tests.guilty_twins import guilty_twin
-from tests.harness.workloads.specified.simulated import check, history_of, simulate
-from tests.harness.workloads.specified.specifications import Bank, Hotel, Job, Jobs, NotFound, Orders, Queue, Tickets
+from tests.harness.programs.servers.specifications.simulated import check, history_of, simulate
+from tests.harness.programs.servers.specifications.specifications import (
+    Bank,
+    Hotel,
+    Job,
+    Jobs,
+    NotFound,
+    Orders,
+    Queue,
+    Tickets,
+)
 
 pytestmark = pytest.mark.usefixtures("queries_found_once")
 ALL = [Hotel, Queue, Jobs, Bank, Tickets, Orders]

@@ -4,14 +4,14 @@ import pytest
 
 from harness import Specification, invariant, operation
 from harness.checkers.linearizability.history import UNKNOWN
-from harness.checkers.linearizability.specified import verdicts
 from harness.checkers.recording import Op
-from harness.findings.grouping import Grouping, Member
-from harness.findings.symptoms import WRONG_DATA, Failure
+from harness.failures.findings.grouping import Grouping, Member
+from harness.failures.findings.symptoms import WRONG_DATA, Failure
+from harness.programs.servers.specifications.checking import verdicts
 from nemesis.plan.reproducer import Symptom
-from tests.harness.workloads.specified import faulty
-from tests.harness.workloads.specified.simulated import check, history_of
-from tests.harness.workloads.specified.specifications import Bank, Hotel, Jobs, Orders, Queue, Tickets
+from tests.harness.programs.servers.specifications import faulty
+from tests.harness.programs.servers.specifications.simulated import check, history_of
+from tests.harness.programs.servers.specifications.specifications import Bank, Hotel, Jobs, Orders, Queue, Tickets
 
 
 def book(start, guest, result=True, length=5):

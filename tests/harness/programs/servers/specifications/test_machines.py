@@ -8,23 +8,23 @@ import msgspec
 import pytest
 
 import harness
-from harness.checkers.linearizability.specified.model import SpecifiedModel
 from harness.errors import UserError
+from harness.programs.servers.specifications.checking.model import SpecifiedModel
+from harness.programs.servers.specifications.dry_run import dry_run
+from harness.programs.servers.specifications.examples import examples_for
+from harness.programs.servers.specifications.mistakes import check_alone
+from harness.programs.servers.specifications.states import Copier
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions, plan_for
 from harness.systems.loading.find import load, named
 from harness.systems.loading.from_plan import system_used
 from harness.systems.loading.hooks import default_workload
 from harness.workloads.catalogue import find_workload
-from harness.workloads.specified.dry_run import dry_run
-from harness.workloads.specified.examples import examples_for
-from harness.workloads.specified.mistakes import check_alone
-from harness.workloads.specified.states import Copier
 from harness.workloads.specified.values import error_of, raised
 from harness.workloads.workload import Request
 from paxos_impl import CommandFailed, OutcomeUnknown
 from paxos_impl.library.methods import commands_of
-from tests.harness.workloads.specified.simulated import history_of
+from tests.harness.programs.servers.specifications.simulated import history_of
 
 JOB_QUEUE = f"{Path(harness.__file__).parent}/examples/job_queue.py:JobQueue"
 IMPORTS = "from decimal import Decimal; from harness import *; from paxos_impl import StateMachine, read_only"

@@ -9,13 +9,13 @@ import pytest
 
 from harness.errors import UserError
 from harness.examples import hotel
-from harness.runs.preflight.other_process import check_in_other_process
+from harness.programs.servers.specifications.description import describe
+from harness.programs.servers.specifications.examples import examples_for
+from harness.programs.servers.specifications.mistakes import check_alone, idle_operations
+from harness.programs.servers.specifications.preflight.other_process import check_in_other_process
 from harness.runs.system_plan import PlanOptions, base_plan
 from harness.workloads.catalogue import choose_workload, find_workload
-from harness.workloads.specified.description import describe
-from harness.workloads.specified.examples import examples_for
-from harness.workloads.specified.mistakes import check_alone, idle_operations
-from tests.harness.workloads.specified import specifications
+from tests.harness.programs.servers.specifications import specifications
 
 TEMPLATE = Path(hotel.__file__).read_text()
 STATE = "self.beds = set()"
@@ -158,7 +158,7 @@ def test_missing_client_method_names_the_near_miss(edited):
     [("guides/specify.md", "Room"), ("guides/specify.md", "Concert"), ("reference/specifications.md", "Likes")],
 )
 def test_specification_in_the_manual_has_no_mistake(tmp_path, page, name):
-    text = (Path(__file__).parents[4] / "docs" / page).read_text(encoding="utf-8")
+    text = (Path(__file__).parents[5] / "docs" / page).read_text(encoding="utf-8")
     blocks = re.findall(r"^```python\n(.*?)^```$", text, re.DOTALL | re.MULTILINE)
     path = tmp_path / "manual.py"
     path.write_text("\n".join(["from harness import Specification, invariant, key, operation, unique", *blocks]))

@@ -2,15 +2,15 @@
 
 import pytest
 
+from harness.programs.servers.storm.fitting import fitted
+from harness.programs.servers.storm.offer import Offer
+from harness.programs.servers.storm.scheduler import StormScheduler
 from nemesis.plan import SECOND, Storm
-from nemesis.strategies.storm import tuning
-from nemesis.strategies.storm.fitting import fitted
-from nemesis.strategies.storm.memory import QUIET, STEADY, SURGE, Memory
-from nemesis.strategies.storm.offer import Offer
-from nemesis.strategies.storm.scheduler import StormScheduler
-from nemesis.strategies.storm.table.cells import START
-from tests.nemesis.strategies.storm.test_storm import OFFERED, Model, plan_of
-from tests.nemesis.strategies.storm.test_table import Program
+from nemesis.search_memory import tuning
+from nemesis.search_memory.memory import QUIET, STEADY, SURGE, Memory
+from nemesis.search_memory.table.cells import START
+from tests.harness.programs.servers.storm.test_storm import OFFERED, Model, plan_of
+from tests.harness.programs.servers.storm.test_table import Program
 
 
 def learned_by(model, memory, spent_calls=0):

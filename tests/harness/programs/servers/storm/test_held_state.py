@@ -4,10 +4,10 @@ import dataclasses
 
 from msgspec.structs import replace
 
+from harness.programs.servers.storm.selection import scenarios_for, with_system_traits
 from nemesis.plan import SECOND
-from nemesis.strategies.storm.kinds import CRASHES
-from nemesis.strategies.storm.selection import scenarios_for, with_system_traits
-from tests.nemesis.strategies.storm.test_snapshots import end_ns, of_kind, play, scene_with
+from nemesis.search_memory.kinds import CRASHES
+from tests.harness.programs.servers.storm.test_snapshots import end_ns, of_kind, play, scene_with
 
 KINDS = ("kill", "power", "partition", "pause", "slow_sync", "delay", "withhold", "surge")
 

@@ -4,10 +4,10 @@ import dataclasses
 
 from msgspec.structs import replace
 
+from harness.programs.servers.storm.catalogue import STIMULI
 from nemesis.plan import SECOND
-from nemesis.strategies.storm.catalogue import STIMULI
 from nemesis.triggers import event_of
-from tests.nemesis.strategies.storm.test_snapshots import SAVE, end_ns, of_kind, play, scene_with, targets_of
+from tests.harness.programs.servers.storm.test_snapshots import SAVE, end_ns, of_kind, play, scene_with, targets_of
 
 
 def scene_having(*kinds, log_events=()):

@@ -5,15 +5,15 @@ import dataclasses
 import pytest
 from msgspec.structs import replace
 
+from harness.programs.servers.storm.offer import Offer
+from harness.programs.servers.storm.scheduler import StormScheduler
 from nemesis.plan import SECOND, Storm, validate
 from nemesis.recovery.verification import DEAD_CONNECTION_NS
 from nemesis.scheduling.chained_scheduler import ChainedScheduler
-from nemesis.strategies.storm.offer import Offer
-from nemesis.strategies.storm.scheduler import StormScheduler
 from nemesis.tolerance.damaged_nodes import replacement_evidence
 from nemesis.triggers import VERIFIED, event_of
-from tests.nemesis.strategies.storm.test_snapshots import SAVE, end_ns, of_kind, play, scene_with
-from tests.nemesis.strategies.storm.test_storm import Model, favouring, plan_of
+from tests.harness.programs.servers.storm.test_snapshots import SAVE, end_ns, of_kind, play, scene_with
+from tests.harness.programs.servers.storm.test_storm import Model, favouring, plan_of
 
 OFFER = Offer(
     ("kill", "partition", "wipe"),

@@ -6,18 +6,18 @@ from itertools import pairwise
 import pytest
 from msgspec.structs import replace
 
+from harness.programs.servers.storm.effects import never_seen
+from harness.programs.servers.storm.fitting import Throughput, fitted, note_load, rest_ns
+from harness.programs.servers.storm.knowledge import Knowledge
+from harness.programs.servers.storm.ladders import STATE_TRANSFER
+from harness.programs.servers.storm.offer import Offer
+from harness.programs.servers.storm.scheduler import StormScheduler
+from harness.programs.servers.storm.sizes import largest_value
 from nemesis.faults.clients import READ_BACK
 from nemesis.plan import MILLISECOND, SECOND, Storm, Workload
-from nemesis.strategies.storm.effects import never_seen
-from nemesis.strategies.storm.fitting import Throughput, fitted, note_load, rest_ns
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.ladders import STATE_TRANSFER
-from nemesis.strategies.storm.memory import Memory
-from nemesis.strategies.storm.offer import Offer
-from nemesis.strategies.storm.scheduler import StormScheduler
-from nemesis.strategies.storm.sizes import largest_value
+from nemesis.search_memory.memory import Memory
 from nemesis.triggers.sites import SiteWatcher
-from tests.nemesis.strategies.storm.test_storm import TICK_NS, Model, favouring, plan_of, storm
+from tests.harness.programs.servers.storm.test_storm import TICK_NS, Model, favouring, plan_of, storm
 
 INSTALLATION = (("create", "snap.tmp"), ("write", "snap.tmp"), ("rename", "snap.tmp", "snap"))
 CRASHES_AND_LOAD = ("kill", "surge")

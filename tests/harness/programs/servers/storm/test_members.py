@@ -3,18 +3,18 @@
 import pytest
 from msgspec.structs import replace
 
+from harness.programs.servers.storm.catalogue import STIMULI
+from harness.programs.servers.storm.knowledge import Knowledge
+from harness.programs.servers.storm.offer import Offer
+from harness.programs.servers.storm.operator_actions import Operator
+from harness.programs.servers.storm.scenario import COMPLETE, scenario
+from harness.programs.servers.storm.scheduler import StormScheduler
+from harness.programs.servers.storm.script import ISOLATE
 from nemesis.draws import stream
 from nemesis.plan import SECOND, Storm
-from nemesis.strategies.storm.catalogue import STIMULI
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.offer import Offer
-from nemesis.strategies.storm.operator_actions import Operator
-from nemesis.strategies.storm.scenario import COMPLETE, scenario
-from nemesis.strategies.storm.scheduler import StormScheduler
-from nemesis.strategies.storm.script import ISOLATE
-from nemesis.strategies.storm.tuning import MOST_REPAIRS
+from nemesis.search_memory.tuning import MOST_REPAIRS
 from nemesis.targets.aliases import LEADER
-from tests.nemesis.strategies.storm.test_storm import Model, favouring, parts_of, plan_of
+from tests.harness.programs.servers.storm.test_storm import Model, favouring, parts_of, plan_of
 
 KINDS = ("action", "partition")
 OFFER = Offer(KINDS, actions=("remove", "add"), names_leader=True, failover_ns=SECOND, undoes={"add": "remove"})

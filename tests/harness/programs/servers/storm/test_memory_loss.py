@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.nemesis.strategies.storm.test_storm import Timers, favouring, parts_of, storm
+from tests.harness.programs.servers.storm.test_storm import Timers, favouring, parts_of, storm
 
 KINDS = ("kill", "power", "pause", "partition", "delay", "surge", "action", "slow_sync")
 

@@ -4,15 +4,15 @@ from dataclasses import replace
 
 import pytest
 
+from harness.programs.servers.storm.episode import STRIKE, Aim, Opening
+from harness.programs.servers.storm.knowledge import Knowledge
+from harness.programs.servers.storm.offer import Offer
+from harness.programs.servers.storm.old_messages import after_an_election, after_one_round
+from harness.programs.servers.storm.scene import Cluster, Scene
+from harness.programs.servers.storm.script import Script
 from nemesis.draws import stream
 from nemesis.plan import SECOND
-from nemesis.strategies.storm.dice import Dice
-from nemesis.strategies.storm.episode import STRIKE, Aim, Opening
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.offer import Offer
-from nemesis.strategies.storm.old_messages import after_an_election, after_one_round
-from nemesis.strategies.storm.scene import Cluster, Scene
-from nemesis.strategies.storm.script import Script
+from nemesis.search_memory.dice import Dice
 
 LEADER = "agent:@leader"
 ELECTED = "said:elected"

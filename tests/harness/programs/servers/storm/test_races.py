@@ -4,18 +4,18 @@ from collections import Counter
 
 import pytest
 
+from harness.programs.servers.storm.catalogue import STIMULI
+from harness.programs.servers.storm.knowledge import Knowledge
+from harness.programs.servers.storm.offer import Offer
+from harness.programs.servers.storm.races import note_held
+from harness.programs.servers.storm.scene import Cluster, Scene
+from harness.programs.servers.storm.selection import next_episode
 from nemesis.draws import stream
 from nemesis.faults.interleave import named_places
 from nemesis.plan import SECOND
-from nemesis.strategies.storm.catalogue import STIMULI
-from nemesis.strategies.storm.dice import Dice
-from nemesis.strategies.storm.kinds import INTERLEAVE
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.memory import EFFECTIVE, LEADING, LINES_KNOWN, STEADY, Hits, Memory
-from nemesis.strategies.storm.offer import Offer
-from nemesis.strategies.storm.races import note_held
-from nemesis.strategies.storm.scene import Cluster, Scene
-from nemesis.strategies.storm.selection import next_episode
+from nemesis.search_memory.dice import Dice
+from nemesis.search_memory.kinds import INTERLEAVE
+from nemesis.search_memory.memory import EFFECTIVE, LEADING, LINES_KNOWN, STEADY, Hits, Memory
 
 KINDS = ("kill", "partition", "surge", "action", INTERLEAVE)
 ACTION = "action backup"

@@ -4,15 +4,15 @@ import random
 
 import pytest
 
-from nemesis.strategies.storm.dice import Dice
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.memory import Memory
-from nemesis.strategies.storm.offer import Offer
-from nemesis.strategies.storm.scene import Cluster, Scene
-from nemesis.strategies.storm.table.counts import Counts, Table
-from nemesis.strategies.storm.table.request_rows import RequestRows, Watch, is_frequent
-from nemesis.strategies.storm.table.requests import most_urgent
-from nemesis.strategies.storm.table.summary import summarize
+from harness.programs.servers.storm.knowledge import Knowledge
+from harness.programs.servers.storm.offer import Offer
+from harness.programs.servers.storm.scene import Cluster, Scene
+from harness.programs.servers.storm.table.request_rows import RequestRows, Watch, is_frequent
+from harness.programs.servers.storm.table.requests import most_urgent
+from nemesis.search_memory.dice import Dice
+from nemesis.search_memory.memory import Memory
+from nemesis.search_memory.table.counts import Counts, Table
+from nemesis.search_memory.table.summary import summarize
 from nemesis.triggers.request_steps import BACKGROUND, RequestSighting, RequestStep
 from nemesis.triggers.single_call import REQUEST_WAYS
 

@@ -7,20 +7,20 @@ import pytest
 
 from harness.campaigns.blame import Blame
 from harness.campaigns.memory import CampaignMemory, learned_in
-from harness.findings.signature import Step
+from harness.failures.findings.signature import Step
+from harness.programs.servers.storm.effects import never_seen
+from harness.programs.servers.storm.features import avoided_features, features_of, offer_without
+from harness.programs.servers.storm.knowledge import Knowledge
+from harness.programs.servers.storm.ladders import STATE_TRANSFER
+from harness.programs.servers.storm.selection import choose, episode_of, scenarios_for, usage
 from harness.record.search_files import SITES, read_sites, write_json
 from nemesis.plan.reproducer import Symptom
-from nemesis.strategies.storm.effects import never_seen
-from nemesis.strategies.storm.features import avoided_features, features_of, offer_without
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.ladders import STATE_TRANSFER
-from nemesis.strategies.storm.memory import Memory, Tally
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.selection import choose, episode_of, scenarios_for, usage
-from nemesis.strategies.storm.tuning import BYTES_PER_OPERATION
+from nemesis.search_memory.memory import Memory, Tally
+from nemesis.search_memory.parts import Trait
+from nemesis.search_memory.tuning import BYTES_PER_OPERATION
 from reports.pages.sections.sites import reached
-from tests.nemesis.strategies.storm.test_snapshots import scene_with
-from tests.nemesis.strategies.storm.test_storm import Model, favouring, parts_of, plan_of, storm
+from tests.harness.programs.servers.storm.test_snapshots import scene_with
+from tests.harness.programs.servers.storm.test_storm import Model, favouring, parts_of, plan_of, storm
 
 
 def order_of(outcomes, episodes, favoured=()):

@@ -5,25 +5,25 @@ from unittest.mock import patch
 
 import pytest
 
+from harness.programs.servers.storm import member_changes
+from harness.programs.servers.storm.catalogue import STIMULI
+from harness.programs.servers.storm.composer import alone
+from harness.programs.servers.storm.episode import STIMULUS
+from harness.programs.servers.storm.knowledge import Knowledge
+from harness.programs.servers.storm.ladders import STATE_TRANSFER
+from harness.programs.servers.storm.offer import Offer
+from harness.programs.servers.storm.promotion import promotion
+from harness.programs.servers.storm.scene import Cluster, Scene
+from harness.programs.servers.storm.script import Script
+from harness.programs.servers.storm.selection import choose, episode_of, scenarios_for, with_system_traits
+from harness.programs.servers.storm.sizes import note_trial
+from harness.programs.servers.storm.stimuli import operator_action
 from nemesis.draws import stream
 from nemesis.plan import SECOND
-from nemesis.strategies.storm import member_changes
-from nemesis.strategies.storm.catalogue import STIMULI
-from nemesis.strategies.storm.composer import alone
-from nemesis.strategies.storm.dice import Dice
-from nemesis.strategies.storm.episode import STIMULUS
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.ladders import STATE_TRANSFER
-from nemesis.strategies.storm.memory import OTHER, STEADY, SUBJECT, SURGE, TRANSFER, Hits, Memory
-from nemesis.strategies.storm.offer import Offer
-from nemesis.strategies.storm.parts import Trait
-from nemesis.strategies.storm.promotion import promotion
-from nemesis.strategies.storm.scene import Cluster, Scene
-from nemesis.strategies.storm.script import Script
-from nemesis.strategies.storm.selection import choose, episode_of, scenarios_for, with_system_traits
-from nemesis.strategies.storm.sizes import note_trial
-from nemesis.strategies.storm.stimuli import operator_action
-from tests.nemesis.strategies.storm.test_storm import favouring
+from nemesis.search_memory.dice import Dice
+from nemesis.search_memory.memory import OTHER, STEADY, SUBJECT, SURGE, TRANSFER, Hits, Memory
+from nemesis.search_memory.parts import Trait
+from tests.harness.programs.servers.storm.test_storm import favouring
 
 KINDS = ("kill", "partition", "surge", "action", "stall", "io_error")
 APPEND = ("file:write log", "file:sync log")

@@ -5,13 +5,13 @@ from typing import NamedTuple
 
 import pytest
 
+from harness.programs.servers.storm.knowledge import Knowledge
+from harness.programs.servers.storm.ladders import STATE_TRANSFER
 from nemesis.plan import SECOND
-from nemesis.strategies.storm.dice import Dice
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.ladders import STATE_TRANSFER
-from nemesis.strategies.storm.memory import Memory
-from tests.nemesis.strategies.storm.test_loops import Compacting
-from tests.nemesis.strategies.storm.test_storm import favouring, parts_of, storm
+from nemesis.search_memory.dice import Dice
+from nemesis.search_memory.memory import Memory
+from tests.harness.programs.servers.storm.test_loops import Compacting
+from tests.harness.programs.servers.storm.test_storm import favouring, parts_of, storm
 
 KINDS = ("kill", "partition", "surge", "action", "delay", "withhold", "interleave", "io_error")
 

@@ -2,12 +2,12 @@
 
 import pytest
 
+from harness.programs.servers.storm.offer import Offer
+from harness.programs.servers.storm.scheduler import StormScheduler
 from nemesis.plan import Storm
 from nemesis.scheduling.chained_scheduler import ChainedScheduler
-from nemesis.strategies.storm.offer import Offer
-from nemesis.strategies.storm.scheduler import StormScheduler
 from nemesis.tolerance.storage_promises import REORDERING_MODES, reordering_modes
-from tests.nemesis.strategies.storm.test_storm import Model, plan_of
+from tests.harness.programs.servers.storm.test_storm import Model, plan_of
 
 
 class GroupCommit(Model):

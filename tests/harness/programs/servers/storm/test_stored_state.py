@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from nemesis.strategies.storm.scene import Cluster
-from tests.nemesis.strategies.storm.test_snapshots import end_ns, of_kind, play, scene_with, targets_of
+from harness.programs.servers.storm.scene import Cluster
+from tests.harness.programs.servers.storm.test_snapshots import end_ns, of_kind, play, scene_with, targets_of
 
 
 @pytest.mark.parametrize("nodes", [3, 5])

@@ -9,24 +9,24 @@ from unittest.mock import patch
 
 import pytest
 
+from harness.programs.servers.storm import selection
+from harness.programs.servers.storm.backgrounds import BACKGROUNDS, CONDITIONS
+from harness.programs.servers.storm.catalogue import STIMULI
+from harness.programs.servers.storm.follow_ups import FOLLOW_UPS
+from harness.programs.servers.storm.offer import Offer
+from harness.programs.servers.storm.scheduler import StormScheduler
+from harness.programs.servers.storm.strikes import STRIKES
+from harness.programs.servers.storm.turns import Usage
 from nemesis.backend_interface import AgentView, LinkRule
 from nemesis.faults import KINDS, Fault
 from nemesis.faults.interference import InterferenceHost
 from nemesis.faults.processes import ProcessHost
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, PlanError, Storm, SystemUsed, validate
 from nemesis.scheduling.chained_scheduler import ChainedScheduler, LeaderHost
+from nemesis.search_memory.kinds import ERRORS
+from nemesis.search_memory.memory import Memory
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
-from nemesis.strategies.storm import selection
-from nemesis.strategies.storm.backgrounds import BACKGROUNDS, CONDITIONS
-from nemesis.strategies.storm.catalogue import STIMULI
-from nemesis.strategies.storm.follow_ups import FOLLOW_UPS
-from nemesis.strategies.storm.kinds import ERRORS
-from nemesis.strategies.storm.memory import Memory
-from nemesis.strategies.storm.offer import Offer
-from nemesis.strategies.storm.scheduler import StormScheduler
-from nemesis.strategies.storm.strikes import STRIKES
-from nemesis.strategies.storm.turns import Usage
 from nemesis.triggers.sites import SiteWatcher
 
 OFFERED = tuple(kind for kind in KINDS if kind not in ("members", "rot", "upgrade", "client_reset", "verify", "custom"))
@@ -477,7 +477,8 @@ class SlowRecovery(Model):
 @favouring("surge")
 def test_late_step_of_a_recovery_is_learned_and_struck_during_the_verification(monkeypatch):
     monkeypatch.setattr(
-        "nemesis.strategies.storm.composer.FOLLOW_UPS", {"strike again": FOLLOW_UPS["strike again"], "": FOLLOW_UPS[""]}
+        "harness.programs.servers.storm.composer.FOLLOW_UPS",
+        {"strike again": FOLLOW_UPS["strike again"], "": FOLLOW_UPS[""]},
     )
     monkeypatch.delitem(STRIKES, "at rest")
     model, again, memory = SlowRecovery(), SlowRecovery(), Memory()

@@ -8,25 +8,25 @@ import msgspec
 import pytest
 
 from harness.commands.progress_views import CampaignView
+from harness.programs.servers.storm.knowledge import Knowledge
+from harness.programs.servers.storm.ladders import STATE_TRANSFER
+from harness.programs.servers.storm.offer import Offer
+from harness.programs.servers.storm.outcome import Outcome
+from harness.programs.servers.storm.scheduler import StormScheduler
 from harness.record.search_files import SITES, write_json
 from nemesis.plan import SECOND, Storm, validate
 from nemesis.scheduling.chained_scheduler import ChainedScheduler
-from nemesis.strategies.storm import forgetting
-from nemesis.strategies.storm.kinds import ERRORS
-from nemesis.strategies.storm.knowledge import Knowledge
-from nemesis.strategies.storm.ladders import STATE_TRANSFER
-from nemesis.strategies.storm.memory import ELSEWHERE, STEADY, Memory
-from nemesis.strategies.storm.offer import Offer
-from nemesis.strategies.storm.outcome import Outcome
-from nemesis.strategies.storm.scheduler import StormScheduler
-from nemesis.strategies.storm.table.cells import START, State, entries
-from nemesis.strategies.storm.table.counts import MAX_ROWS, Context, Counts, Table, Trial
-from nemesis.strategies.storm.table.summary import summarize
+from nemesis.search_memory import forgetting
+from nemesis.search_memory.kinds import ERRORS
+from nemesis.search_memory.memory import ELSEWHERE, STEADY, Memory
+from nemesis.search_memory.table.cells import START, State, entries
+from nemesis.search_memory.table.counts import MAX_ROWS, Context, Counts, Table, Trial
+from nemesis.search_memory.table.summary import summarize
 from nemesis.triggers.single_call import Cell, StepSighting, cell_of
 from nemesis.triggers.sites import file_site
 from reports.pages.sections.fault_table import table_lines, table_view
-from tests.nemesis.strategies.storm.test_loops import INSTALLATION, Installing
-from tests.nemesis.strategies.storm.test_storm import OFFERED, Model, favouring, parts_of, plan_of
+from tests.harness.programs.servers.storm.test_loops import INSTALLATION, Installing
+from tests.harness.programs.servers.storm.test_storm import OFFERED, Model, favouring, parts_of, plan_of
 
 WAYS = ("eio-onward", "eio-once")
 APPEND = "file:write log"
@@ -204,7 +204,9 @@ def test_costly_action_does_not_take_most_of_a_campaign(monkeypatch):
 @pytest.mark.parametrize(("feature", "kind"), [("disk errors", "io_error"), ("the action flush", "action")])
 def test_run_that_avoids_a_feature_leaves_its_cells_open(feature, kind, monkeypatch):
     _, memory = play(Program(), Memory(), 0, kinds=("kill", "action"))
-    monkeypatch.setattr("nemesis.strategies.storm.scheduler.avoided_features", lambda memory, keeps_kinds: [feature])
+    monkeypatch.setattr(
+        "harness.programs.servers.storm.scheduler.avoided_features", lambda memory, keeps_kinds: [feature]
+    )
     plan, learned = play(Program(), memory, 1)
     memory.add(learned)
     assert kind not in {fault.kind for fault in plan.faults}

@@ -4,12 +4,12 @@ import pytest
 
 from nemesis.faults.clients import READ_BACK
 from nemesis.scheduling.chained_scheduler import ChainedScheduler
-from nemesis.strategies.storm.table.cells import LARGE_VALUES, REPLACED_VALUES, State, entries
-from nemesis.strategies.storm.table.summary import summarize
+from nemesis.search_memory.table.cells import LARGE_VALUES, REPLACED_VALUES, State, entries
+from nemesis.search_memory.table.summary import summarize
 from nemesis.triggers.call_marks import AFTER_SMALL_WRITE, Call, Marks
 from nemesis.triggers.single_call import cell_of
 from nemesis.triggers.sites import BEFORE_GROWING
-from tests.nemesis.strategies.storm.test_table import APPEND, Program, fill
+from tests.harness.programs.servers.storm.test_table import APPEND, Program, fill
 
 pytestmark = pytest.mark.slow
 CREATE = "file:create snapshot"

@@ -5,14 +5,21 @@ from dataclasses import replace
 import msgspec
 import pytest
 
+from harness.programs.servers.storm.effects import completion, never_seen
+from harness.programs.servers.storm.promotion import among_former_members
+from harness.programs.servers.storm.scene import Cluster
+from harness.programs.servers.storm.sizes import note_trial
 from nemesis.faults import KINDS
-from nemesis.strategies.storm.effects import completion, never_seen
-from nemesis.strategies.storm.memory import Memory
-from nemesis.strategies.storm.promotion import among_former_members
-from nemesis.strategies.storm.scene import Cluster
-from nemesis.strategies.storm.sizes import note_trial
-from tests.nemesis.strategies.storm.test_snapshots import end_ns, of_kind, play, scene_with, targets_of, transfer_with
-from tests.nemesis.strategies.storm.test_storm import Model, favouring, storm
+from nemesis.search_memory.memory import Memory
+from tests.harness.programs.servers.storm.test_snapshots import (
+    end_ns,
+    of_kind,
+    play,
+    scene_with,
+    targets_of,
+    transfer_with,
+)
+from tests.harness.programs.servers.storm.test_storm import Model, favouring, storm
 
 
 def with_large_values(scene, *kinds):

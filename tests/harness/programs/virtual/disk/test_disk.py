@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from harness.backends.contract import CannotRun
-from harness.backends.virtual.messages import Program
+from harness.programs.virtual.messages import Program
 from tests.harness.backends import file_system_cases
 
 PROGRAMS = Path(__file__).with_name("disk_programs.py")

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.backends.virtual.nodes import MachineControl
+from harness.programs.virtual.nodes import MachineControl
 from harness.systems.system import Cluster, Node, System
 from nemesis.faults import fault_params
 from nemesis.triggers.single_call import FILE_WAYS, aimed

@@ -5,9 +5,9 @@ from random import Random
 
 import pytest
 
-from harness.backends.virtual.kernel.identity import Owner
-from harness.backends.virtual.prepared import cache
-from harness.backends.virtual.prepared.contents import read_contents, write_contents
+from harness.programs.virtual.kernel.identity import Owner
+from harness.programs.virtual.prepared import cache
+from harness.programs.virtual.prepared.contents import read_contents, write_contents
 
 EMPTY = cache.Prepared([], {}, [], [])
 

@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.backends.virtual.backend import VirtualBackend
-from harness.backends.virtual.preparer import Preparer
+from harness.programs.virtual.backend import VirtualBackend
+from harness.programs.virtual.preparer import Preparer
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions
-from tests.harness.systems.containers.images.shell import write_image
+from tests.harness.programs.servers.containers.images.shell import write_image
 
 pytestmark = pytest.mark.slow
 

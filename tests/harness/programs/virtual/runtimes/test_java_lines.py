@@ -10,11 +10,11 @@ import pytest
 
 from harness.api.listener import Listener
 from harness.api.planning import given_plan
-from harness.backends.lines.coverage import read_coverage
-from harness.backends.lines.own_code import OwnCode
-from harness.backends.virtual.code_sites import CodeSites, known_coverage
+from harness.programs.lines.coverage import read_coverage
+from harness.programs.lines.own_code import OwnCode
+from harness.programs.virtual.code_sites import CodeSites, known_coverage
 from harness.runs.execute import execute
-from tests.harness.backends.virtual.test_code_sites import SYSTEM, broken, reached, stall
+from tests.harness.programs.virtual.test_code_sites import SYSTEM, broken, reached, stall
 
 pytestmark = [
     pytest.mark.usefixtures("virtual_time"),

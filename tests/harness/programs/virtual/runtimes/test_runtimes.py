@@ -14,10 +14,10 @@ from pathlib import Path
 import pytest
 
 from harness.backends.contract import CannotRun
-from harness.backends.lines.coverage import read_coverage
-from harness.backends.lines.own_code import OwnCode
-from harness.backends.virtual.code_sites import CodeSites, known_coverage
-from tests.harness.backends.virtual.test_code_sites import SYSTEM, reached
+from harness.programs.lines.coverage import read_coverage
+from harness.programs.lines.own_code import OwnCode
+from harness.programs.virtual.code_sites import CodeSites, known_coverage
+from tests.harness.programs.virtual.test_code_sites import SYSTEM, reached
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("virtual_time")]
 needs_go = pytest.mark.skipif(not (shutil.which("go") and shutil.which("gcc")), reason="needs Go and gcc")

@@ -20,7 +20,7 @@ DISTRIBUTION_PYTHON = f"/usr/bin/python3.{sys.version_info.minor}"
 PROBE = """
     def setup(self, cluster):
         import ctypes, json
-        from harness.backends.virtual.kernel.injected_code import DATA_ADDRESSES, DEFERRED_CALL
+        from harness.programs.virtual.kernel.injected_code import DATA_ADDRESSES, DEFERRED_CALL
 
         deferred = ctypes.c_long.from_address(DATA_ADDRESSES["deferred_bytes"])
         one_write = DEFERRED_CALL.size + 1

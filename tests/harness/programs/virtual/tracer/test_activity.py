@@ -7,7 +7,7 @@ import pytest
 import harness
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.record.activity import Act, read_activity
-from tests.harness.backends.virtual.tracer import storing_nodes
+from tests.harness.programs.virtual.tracer import storing_nodes
 
 
 @pytest.mark.slow

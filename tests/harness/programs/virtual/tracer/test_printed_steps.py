@@ -4,9 +4,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from harness.backends.virtual.tracer.printed_steps import StepFinder
-from harness.consensus.checkers.printed_record import ConsensusRecord
-from harness.consensus.system import Declaration
+from harness.programs.consensus.checkers.printed_record import ConsensusRecord
+from harness.programs.consensus.system import Declaration
+from harness.programs.virtual.tracer.printed_steps import StepFinder
 from harness.record.log_lines import Logs
 
 VOTE = r"vote (?P<instance>\w+) (?P<ballot>\S+) (?P<value>\S+)"

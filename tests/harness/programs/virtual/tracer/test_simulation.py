@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from harness.backends.contract import CannotRun
-from harness.backends.virtual.calls import ABSENT, HANDLERS, PASSED
-from harness.backends.virtual.kernel import call_log, x86_64
-from harness.backends.virtual.kernel.call_log import first_difference
+from harness.programs.virtual.calls import ABSENT, HANDLERS, PASSED
+from harness.programs.virtual.kernel import call_log, x86_64
+from harness.programs.virtual.kernel.call_log import first_difference
 from nemesis.backend_interface import LinkRule
 
 LOSE_ALL = {"probability": 1.0, "limit": 0}

@@ -5,12 +5,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.backends.virtual.tracer.printed_steps import StepFinder
-from harness.consensus.running.client_moments import ClientMoments
+from harness.programs.consensus.running.client_moments import ClientMoments
+from harness.programs.virtual.tracer.printed_steps import StepFinder
 from nemesis.triggers import printed_steps
 from nemesis.triggers.printed_steps import ACCEPTED, LEARNED, PROMISED, STEP, Party
+from tests.harness.programs.consensus.strategy.test_search import THREE_REPLICAS
 from tests.nemesis.scheduling.test_episodes import Player, cut
-from tests.nemesis.strategies.consensus.test_search import THREE_REPLICAS
 
 PATTERNS = {
     PROMISED: r"promised (?P<instance>\d*) (?P<ballot>\d+)",

@@ -7,13 +7,18 @@ from typing import NamedTuple
 
 from harness.checkers.anomalies.mistake_kinds import BREAKS_CONNECTIONS, LEAVES_STATE_ALONE, LOSES_DATA, RESTARTS, Kind
 from harness.checkers.linearizability.history import NEVER
-from harness.checkers.linearizability.specified.diagnosis import traces
-from harness.checkers.linearizability.specified.diagnosis.hypotheses import Hypothesis, hypotheses
-from harness.checkers.linearizability.specified.diagnosis.mistake import Mistake
-from harness.checkers.linearizability.specified.diagnosis.shared_ids import shared_id
-from harness.checkers.linearizability.specified.diagnosis.swallowed import doubt_about, swallowed_error
-from harness.checkers.linearizability.specified.diagnosis.timeline import Fault, Timeline, Violation, unanswered_copy
-from harness.checkers.linearizability.specified.invocations import Invocation
+from harness.programs.servers.specifications.checking.diagnosis import traces
+from harness.programs.servers.specifications.checking.diagnosis.hypotheses import Hypothesis, hypotheses
+from harness.programs.servers.specifications.checking.diagnosis.mistake import Mistake
+from harness.programs.servers.specifications.checking.diagnosis.shared_ids import shared_id
+from harness.programs.servers.specifications.checking.diagnosis.swallowed import doubt_about, swallowed_error
+from harness.programs.servers.specifications.checking.diagnosis.timeline import (
+    Fault,
+    Timeline,
+    Violation,
+    unanswered_copy,
+)
+from harness.programs.servers.specifications.checking.invocations import Invocation
 
 WORK_TO_REPLAY = 20_000
 """The budget for replaying all hypotheses. This and the next two limits are in units of ``Runner.work``."""

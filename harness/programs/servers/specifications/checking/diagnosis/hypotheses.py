@@ -9,10 +9,15 @@ from functools import partial
 from typing import Any
 
 from harness.checkers.anomalies.mistake_kinds import RESTARTS, Kind
-from harness.checkers.linearizability.specified.diagnosis.timeline import Change, Timeline, twin_of, unanswered_copy
-from harness.checkers.linearizability.specified.invocations import Invocation
-from harness.checkers.linearizability.specified.repairs import Step
-from harness.checkers.linearizability.specified.runner import ISSUED, NOT_BEFORE
+from harness.programs.servers.specifications.checking.diagnosis.timeline import (
+    Change,
+    Timeline,
+    twin_of,
+    unanswered_copy,
+)
+from harness.programs.servers.specifications.checking.invocations import Invocation
+from harness.programs.servers.specifications.checking.repairs import Step
+from harness.programs.servers.specifications.checking.runner import ISSUED, NOT_BEFORE
 from harness.workloads.equality.states import fingerprint
 from harness.workloads.specified.values import atoms
 

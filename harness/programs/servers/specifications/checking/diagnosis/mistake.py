@@ -5,7 +5,7 @@ from typing import Any
 
 from harness.checkers.anomalies.mistake_kinds import Kind
 from harness.checkers.linearizability.history import UNKNOWN
-from harness.checkers.linearizability.specified.invocations import Invocation
+from harness.programs.servers.specifications.checking.invocations import Invocation
 from harness.workloads.specified.calls import show_value
 
 _TITLES = {

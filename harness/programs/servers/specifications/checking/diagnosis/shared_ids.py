@@ -7,10 +7,10 @@ from itertools import islice
 from typing import Any, NamedTuple
 
 from harness.checkers.anomalies.mistake_kinds import RESTARTS, Kind
-from harness.checkers.linearizability.specified.diagnosis.mistake import Mistake
-from harness.checkers.linearizability.specified.diagnosis.timeline import Timeline, Violation
-from harness.checkers.linearizability.specified.invocations import Invocation
-from harness.checkers.linearizability.specified.runner import ISSUED
+from harness.programs.servers.specifications.checking.diagnosis.mistake import Mistake
+from harness.programs.servers.specifications.checking.diagnosis.timeline import Timeline, Violation
+from harness.programs.servers.specifications.checking.invocations import Invocation
+from harness.programs.servers.specifications.checking.runner import ISSUED
 from harness.workloads.specified.values import atoms, error_of
 
 MAX_IDS = 4

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 
 from harness.checkers.anomalies.mistake_kinds import LEAVES_STATE_ALONE, Kind
-from harness.checkers.linearizability.specified.diagnosis.mistake import Mistake
-from harness.checkers.linearizability.specified.diagnosis.timeline import Timeline, unanswered_copy
-from harness.checkers.linearizability.specified.invocations import Invocation
+from harness.programs.servers.specifications.checking.diagnosis.mistake import Mistake
+from harness.programs.servers.specifications.checking.diagnosis.timeline import Timeline, unanswered_copy
+from harness.programs.servers.specifications.checking.invocations import Invocation
 from harness.workloads.specified.values import error_of
 
 SHORTEST_TIMEOUT_NS = 500_000_000

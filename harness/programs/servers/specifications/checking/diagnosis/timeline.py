@@ -8,15 +8,15 @@ from typing import Any, NamedTuple
 
 from harness.checkers.anomalies.mistake_kinds import BREAKS_CONNECTIONS
 from harness.checkers.linearizability.history import NEVER, UNKNOWN
-from harness.checkers.linearizability.specified.invocations import Invocation
-from harness.checkers.linearizability.specified.listings import unique_arguments
-from harness.checkers.linearizability.specified.repairs import DeadEnd, Step
-from harness.checkers.linearizability.specified.runner import Applied, Choices, Runner
-from harness.checkers.linearizability.specified.witness import Witness
+from harness.programs.servers.specifications.checking.invocations import Invocation
+from harness.programs.servers.specifications.checking.listings import unique_arguments
+from harness.programs.servers.specifications.checking.repairs import DeadEnd, Step
+from harness.programs.servers.specifications.checking.runner import Applied, Choices, Runner
+from harness.programs.servers.specifications.checking.witness import Witness
+from harness.programs.servers.specifications.execution import plain_result
+from harness.programs.servers.specifications.states import Copier
 from harness.workloads.equality.results import matches
 from harness.workloads.equality.states import fingerprint
-from harness.workloads.specified.execution import plain_result
-from harness.workloads.specified.states import Copier
 from harness.workloads.specified.values import atoms
 
 RECENT_CHANGES = 32

@@ -5,11 +5,11 @@ from collections.abc import Iterator
 from typing import Any
 
 from harness.checkers.anomalies.mistake_kinds import Kind
-from harness.checkers.linearizability.specified.diagnosis.mistake import Mistake
-from harness.checkers.linearizability.specified.diagnosis.timeline import Timeline, unique_values
-from harness.checkers.linearizability.specified.invocations import Invocation
-from harness.checkers.linearizability.specified.repairs import Step
-from harness.workloads.specified.execution import plain_result
+from harness.programs.servers.specifications.checking.diagnosis.mistake import Mistake
+from harness.programs.servers.specifications.checking.diagnosis.timeline import Timeline, unique_values
+from harness.programs.servers.specifications.checking.invocations import Invocation
+from harness.programs.servers.specifications.checking.repairs import Step
+from harness.programs.servers.specifications.execution import plain_result
 from harness.workloads.specified.values import atoms
 
 

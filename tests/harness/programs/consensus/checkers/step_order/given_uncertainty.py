@@ -1,8 +1,8 @@
 """Steps and their uncertainty, written down by a test."""
 
-from harness.consensus.checkers.ballot_order import readings
-from harness.consensus.checkers.printed_record import Step
-from harness.consensus.checkers.step_order.uncertainty import Cause, Uncertainty
+from harness.programs.consensus.checkers.ballot_order import readings
+from harness.programs.consensus.checkers.printed_record import Step
+from harness.programs.consensus.checkers.step_order.uncertainty import Cause, Uncertainty
 from harness.record.log_lines import LogLine
 
 [READING] = readings(list("123456789"))

@@ -15,11 +15,11 @@ import re
 from itertools import count
 from types import SimpleNamespace
 
-from harness.consensus.checkers.printed_record import ConsensusRecord, Step
-from harness.consensus.checkers.step_order.activity_timelines import ENDS, Timelines
-from harness.consensus.checkers.step_order.from_activity import ActivityUncertainty
-from harness.consensus.checkers.step_order.output_paths import Printers
-from harness.consensus.system import Declaration
+from harness.programs.consensus.checkers.printed_record import ConsensusRecord, Step
+from harness.programs.consensus.checkers.step_order.activity_timelines import ENDS, Timelines
+from harness.programs.consensus.checkers.step_order.from_activity import ActivityUncertainty
+from harness.programs.consensus.checkers.step_order.output_paths import Printers
+from harness.programs.consensus.system import Declaration
 from harness.record.activity import Act, Activity
 from harness.record.log_lines import LogLine
 from nemesis.plan import MILLISECOND, SECOND

@@ -6,11 +6,11 @@ from itertools import combinations
 
 import pytest
 
-from harness.consensus.checkers.step_order.activity_timelines import BEGINNING, NEVER, ROUNDING_NS, Timelines
+from harness.programs.consensus.checkers.step_order.activity_timelines import BEGINNING, NEVER, ROUNDING_NS, Timelines
 from harness.record.activity import Act
 from harness.record.log_lines import LogLine
 from nemesis.plan import MILLISECOND
-from tests.harness.consensus.checkers.step_order.scripted_activity import STARTED_NS, Scripted
+from tests.harness.programs.consensus.checkers.step_order.scripted_activity import STARTED_NS, Scripted
 
 ITEMS = ("receive", "2:receive", "send", "2:store", "vote", "2:vote", "wait", "2:sleep", "rest", "rest", "3", "7")
 WAITING = (Act.WAIT, Act.SLEEP, Act.REST)

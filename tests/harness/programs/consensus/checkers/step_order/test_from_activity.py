@@ -7,9 +7,9 @@ import math
 
 import pytest
 
-from harness.consensus.checkers.step_order.activity_timelines import ROUNDING_NS
-from harness.consensus.checkers.step_order.uncertainty import Cause, Gap
-from tests.harness.consensus.checkers.step_order.scripted_activity import (
+from harness.programs.consensus.checkers.step_order.activity_timelines import ROUNDING_NS
+from harness.programs.consensus.checkers.step_order.uncertainty import Cause, Gap
+from tests.harness.programs.consensus.checkers.step_order.scripted_activity import (
     BUFFERED,
     FOR_OTHER_NODES,
     GROUP_COMMIT,

@@ -5,17 +5,17 @@ import random
 
 import pytest
 
-from harness.consensus.checkers.printed_record import record_of
-from harness.consensus.checkers.step_order.best_evidence import uncertainty_in
-from harness.consensus.checkers.step_order.from_time_margins import REAL_MARGIN_NS, VIRTUAL_MARGIN_NS
-from harness.consensus.checkers.step_order.uncertainty import Cause, Gap
+from harness.programs.consensus.checkers.printed_record import record_of
+from harness.programs.consensus.checkers.step_order.best_evidence import uncertainty_in
+from harness.programs.consensus.checkers.step_order.from_time_margins import REAL_MARGIN_NS, VIRTUAL_MARGIN_NS
+from harness.programs.consensus.checkers.step_order.uncertainty import Cause, Gap
 from harness.record import activity
 from harness.record.file_operations import FileOperation, write_file_operations
 from harness.record.rows import FaultEvent
 from nemesis.plan import MILLISECOND, SECOND
 from nemesis.targets.child_processes import HIT
-from tests.harness.consensus.checkers.test_checks import NODES, VOTES, Record, ns
-from tests.harness.consensus.checkers.test_step_order import ObservedRecord
+from tests.harness.programs.consensus.checkers.test_checks import NODES, VOTES, Record, ns
+from tests.harness.programs.consensus.checkers.test_step_order import ObservedRecord
 
 
 @pytest.fixture

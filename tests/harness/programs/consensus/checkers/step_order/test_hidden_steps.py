@@ -4,9 +4,15 @@ import math
 
 import pytest
 
-from harness.consensus.checkers.step_order.hidden_steps import HiddenSteps
-from harness.consensus.checkers.step_order.uncertainty import Gap
-from tests.harness.consensus.checkers.step_order.given_uncertainty import READING, Given, decision, promise, vote
+from harness.programs.consensus.checkers.step_order.hidden_steps import HiddenSteps
+from harness.programs.consensus.checkers.step_order.uncertainty import Gap
+from tests.harness.programs.consensus.checkers.step_order.given_uncertainty import (
+    READING,
+    Given,
+    decision,
+    promise,
+    vote,
+)
 
 ALWAYS = -math.inf
 NEVER = None

@@ -3,7 +3,7 @@
 import pytest
 
 from harness.record.activity import Act
-from tests.harness.consensus.checkers.step_order.scripted_activity import (
+from tests.harness.programs.consensus.checkers.step_order.scripted_activity import (
     BUFFERED,
     FOR_OTHER_NODES,
     GROUP_COMMIT,

@@ -1,12 +1,12 @@
-"""``python -m tests.harness.consensus.checkers.truth``: compares the checks with the truth on generated Paxoses."""
+"""``python -m tests.harness.programs.consensus.checkers.truth``: compares the checks with the truth on generated Paxoses."""
 
 import sys
 from collections import Counter
 
 import click
 
-from harness.temporary import TemporaryDirectory
-from tests.harness.consensus.checkers.truth import trials
+from harness.host.temporary import TemporaryDirectory
+from tests.harness.programs.consensus.checkers.truth import trials
 
 
 @click.command(help=__doc__)

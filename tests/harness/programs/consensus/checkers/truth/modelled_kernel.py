@@ -9,7 +9,7 @@ from itertools import count
 import msgspec
 
 from harness.checkers.case import Case
-from harness.consensus.system import Declaration
+from harness.programs.consensus.system import Declaration
 from harness.record import activity
 from harness.record.activity import Act
 from harness.record.file_operations import FileOperation, write_file_operations
@@ -17,7 +17,7 @@ from harness.record.rows import FaultEvent, RecordedRun
 from harness.record.store import write_rows
 from nemesis.plan import SECOND, Cluster, Fault, Plan, SystemUsed
 from nemesis.targets.child_processes import HIT
-from tests.harness.consensus.checkers.truth.program import ACCEPTORS, ONE_BY_ONE, PATTERNS, PROPOSERS, main_of
+from tests.harness.programs.consensus.checkers.truth.program import ACCEPTORS, ONE_BY_ONE, PATTERNS, PROPOSERS, main_of
 
 CALL_NS = 2000
 START_NS = 100 * SECOND

@@ -9,7 +9,7 @@ import re
 from collections import defaultdict
 from functools import cache
 
-from tests.harness.consensus.checkers.truth.program import ACCEPTORS, ONE_BY_ONE, QUORUM
+from tests.harness.programs.consensus.checkers.truth.program import ACCEPTORS, ONE_BY_ONE, QUORUM
 
 PROMISE, REUSE, DECISION, VALIDITY = "promise/broken", "vote/two-values", "decision/no-quorum", "validity/not-submitted"
 PROPOSAL = "an unsafe proposal"

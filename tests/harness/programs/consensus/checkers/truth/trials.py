@@ -9,14 +9,14 @@ from typing import NamedTuple
 from harness.api.continuing import starting_point
 from harness.api.listener import Listener
 from harness.api.planning import task_maker
-from harness.consensus.checkers import validity, votes
+from harness.programs.consensus.checkers import validity, votes
 from harness.record.log_lines import Logs
 from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
 from nemesis.plan import SECOND
-from tests.harness.consensus.checkers.truth.modelled_kernel import START_NS, ModelledRun
-from tests.harness.consensus.checkers.truth.oracle import Truth, wrong_verdicts
-from tests.harness.consensus.checkers.truth.program import ONE_BY_ONE, PATTERNS, Style
+from tests.harness.programs.consensus.checkers.truth.modelled_kernel import START_NS, ModelledRun
+from tests.harness.programs.consensus.checkers.truth.oracle import Truth, wrong_verdicts
+from tests.harness.programs.consensus.checkers.truth.program import ONE_BY_ONE, PATTERNS, Style
 
 SYSTEM = """
 from harness import Consensus

@@ -10,11 +10,11 @@ from contextlib import suppress
 import pytest
 
 from harness.errors import UserError
-from harness.systems.containers.compose.env_file import read_env_file
-from harness.systems.containers.compose.interpolation import escaped, interpolate
-from harness.systems.containers.compose.words import split_command
 from harness.systems.service import customized, role_of
-from tests.harness.systems.from_compose.test_system_file import init, write
+from harness.systems.variables.env_file import read_env_file
+from harness.systems.variables.interpolation import escaped, interpolate
+from harness.systems.variables.words import split_command
+from tests.harness.programs.servers.containers.from_compose.test_system_file import init, write
 
 needs_compose = pytest.mark.skipif(not shutil.which("docker-compose"), reason="docker-compose is not installed")
 PROJECTS = {

@@ -3,7 +3,7 @@
 import pytest
 
 from harness.errors import UserError
-from harness.systems.from_compose.system_file import Compose
+from harness.programs.servers.containers.from_compose.system_file import Compose
 from harness.systems.launching.restart_policy import forbidding_policy, restart_delay_ns
 
 

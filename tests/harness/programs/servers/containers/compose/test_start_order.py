@@ -7,9 +7,9 @@ from harness.errors import UserError
 from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions
-from tests.harness.systems.containers.images.building import entry
-from tests.harness.systems.containers.images.shell import write_image
-from tests.harness.systems.from_compose.test_system_file import init, write
+from tests.harness.programs.servers.containers.from_compose.test_system_file import init, write
+from tests.harness.programs.servers.containers.images.building import entry
+from tests.harness.programs.servers.containers.images.shell import write_image
 
 pytestmark = pytest.mark.slow
 VIRTUAL = pytest.param("virtual", marks=pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time"))

@@ -8,7 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 from harness import Image, Service
-from harness.cli import torture
+from harness.commands.cli import torture
 from harness.errors import UserError
 from harness.systems.loading.find import load, named
 from harness.systems.loading.secret_values import code_secrets

@@ -6,7 +6,7 @@ import io
 import json
 import tarfile
 
-from harness.systems.containers.images.formats import ARCHITECTURE
+from harness.programs.servers.containers.images.formats import ARCHITECTURE
 
 
 def entry(name, content=b"", *, mode=0o755, link=None, hard=None, kind=None):

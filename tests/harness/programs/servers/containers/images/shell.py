@@ -13,8 +13,8 @@ from harness.backends.probe.abilities import why_no_boxes, why_no_virtual_time
 from harness.backends.registry import BACKENDS
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions
-from tests.harness.systems.containers.images.building import docker_archive, entry, tar
-from tests.harness.systems.containers.images.exec_client import serve
+from tests.harness.programs.servers.containers.images.building import docker_archive, entry, tar
+from tests.harness.programs.servers.containers.images.exec_client import serve
 
 IDLE = "exec sleep 10000"
 SYSTEM = """

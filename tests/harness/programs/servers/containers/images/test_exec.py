@@ -6,7 +6,7 @@ import pytest
 
 from harness.errors import UserError
 from harness.systems.system import Node
-from tests.harness.systems.containers.images.shell import ShellNode, write_image
+from tests.harness.programs.servers.containers.images.shell import ShellNode, write_image
 
 
 @pytest.mark.slow

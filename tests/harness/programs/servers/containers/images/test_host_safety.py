@@ -10,9 +10,9 @@ import pytest
 from harness.backends.contract import LimitReached
 from harness.backends.isolation.leftovers import sanitize
 from harness.errors import UserError
-from tests.harness.systems.containers.images.building import entry
-from tests.harness.systems.containers.images.exec_client import touch
-from tests.harness.systems.containers.images.shell import ShellNode, write_image
+from tests.harness.programs.servers.containers.images.building import entry
+from tests.harness.programs.servers.containers.images.exec_client import touch
+from tests.harness.programs.servers.containers.images.shell import ShellNode, write_image
 
 both_backends = pytest.mark.parametrize("backend", ["virtual", "boxes"])
 LINKED = ("run", "dev", "proc", "sys", "etc", "data", "conf", "work")

@@ -9,12 +9,12 @@ from compression import zstd
 
 import pytest
 
-from harness.systems.containers.images.cache import obtain
-from harness.systems.containers.images.formats import ARCHITECTURE
-from harness.systems.containers.images.layers import ImageError
-from harness.systems.containers.images.root import Root
-from harness.systems.containers.images.signals import signal_name, signal_number
-from tests.harness.systems.containers.images.building import entry, tar
+from harness.programs.servers.containers.images.cache import obtain
+from harness.programs.servers.containers.images.formats import ARCHITECTURE
+from harness.programs.servers.containers.images.layers import ImageError
+from harness.systems.root_files.root import Root
+from harness.systems.root_files.signals import signal_name, signal_number
+from tests.harness.programs.servers.containers.images.building import entry, tar
 
 
 class Layout:

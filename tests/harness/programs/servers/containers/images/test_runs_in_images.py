@@ -17,8 +17,8 @@ from harness.systems.launching.container import _note_change, containers, image_
 from harness.systems.launching.node_command import incarnation, make_cluster
 from harness.systems.loading.from_plan import system_of
 from reports.pages.sections.line_coverage import summary_line
-from tests.harness.systems.containers.images.building import docker_archive, entry, tar
-from tests.harness.systems.containers.images.shell import ShellNode, write_image
+from tests.harness.programs.servers.containers.images.building import docker_archive, entry, tar
+from tests.harness.programs.servers.containers.images.shell import ShellNode, write_image
 
 SYSTEM = """
 import socket

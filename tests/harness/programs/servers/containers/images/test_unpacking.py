@@ -11,10 +11,10 @@ from contextlib import suppress
 
 import pytest
 
-from harness.systems.containers.images import cache as image_cache
-from harness.systems.containers.images.cache import cached, obtain
-from harness.systems.containers.images.layers import Budget, ImageError, apply_layer
-from tests.harness.systems.containers.images.building import (
+from harness.programs.servers.containers.images import cache as image_cache
+from harness.programs.servers.containers.images.cache import cached, obtain
+from harness.programs.servers.containers.images.layers import Budget, ImageError, apply_layer
+from tests.harness.programs.servers.containers.images.building import (
     configuration,
     digest,
     docker_archive,

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.harness.systems.containers.images.building import entry
-from tests.harness.systems.containers.images.shell import IDLE, ShellNode, program, write_image
+from tests.harness.programs.servers.containers.images.building import entry
+from tests.harness.programs.servers.containers.images.shell import IDLE, ShellNode, program, write_image
 
 SWITCHES = ["/bin/gosu kv", "/bin/setpriv --reuid kv --regid kv --init-groups"]
 ENTRYPOINT = f"""

@@ -3,16 +3,16 @@
 import pytest
 from msgspec.structs import replace
 
-from harness.backends.virtual.crash_images import Situation
-from harness.campaigns.crash_images.backlog import FIRST_PASS_TESTS, Backlog
-from harness.campaigns.crash_images.job import Outcome
-from harness.campaigns.crash_images.source import Source
 from harness.campaigns.memory import CampaignMemory
-from harness.runs.crash_images.plans import Moment, Variant
-from harness.runs.crash_images.taking import Found
+from harness.programs.servers.crash_images.plans import Moment, Variant
+from harness.programs.servers.crash_images.scheduling.backlog import FIRST_PASS_TESTS, Backlog
+from harness.programs.servers.crash_images.scheduling.job import Outcome
+from harness.programs.servers.crash_images.scheduling.source import Source
+from harness.programs.servers.crash_images.taking import Found
+from harness.programs.virtual.crash_images import Situation
 from nemesis.plan import Plan
-from nemesis.strategies.storm.table.cells import State
-from nemesis.strategies.storm.table.summary import summarize
+from nemesis.search_memory.table.cells import State
+from nemesis.search_memory.table.summary import summarize
 
 WAYS = ("power-lost", "kill")
 WRITES = [f"file:write table-{letter}" for letter in "abcde"]

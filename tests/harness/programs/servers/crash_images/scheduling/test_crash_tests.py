@@ -11,25 +11,25 @@ import pytest
 from msgspec.structs import replace
 
 import harness
-from harness.backends.virtual.crash_images import ImageOrder
-from harness.campaigns.crash_images import job as jobs
-from harness.campaigns.crash_images.backlog import LOG, Backlog
-from harness.campaigns.crash_images.source import source_of
 from harness.campaigns.memory import CampaignMemory
 from harness.campaigns.tasks import unpack
-from harness.consensus.kind import CONSENSUS_WITH_CLIENTS
 from harness.failures.reproducing.runner import runner_for
+from harness.programs.consensus.kind import CONSENSUS_WITH_CLIENTS
+from harness.programs.servers.crash_images.plans import plan_for
+from harness.programs.servers.crash_images.scheduling import job as jobs
+from harness.programs.servers.crash_images.scheduling.backlog import LOG, Backlog
+from harness.programs.servers.crash_images.scheduling.source import source_of
+from harness.programs.servers.crash_images.taking import Harvest, taking_images
+from harness.programs.virtual.crash_images import ImageOrder
 from harness.record.results import read_results
 from harness.runs.checking import render
-from harness.runs.crash_images.plans import plan_for
-from harness.runs.crash_images.taking import Harvest, taking_images
 from harness.stored.plans import load_plan
 from harness.system_kind import kind_for
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND
-from nemesis.strategies.storm.table.cells import State
-from nemesis.strategies.storm.table.situations import FIRST_START, REPLAYED, all_cells
-from nemesis.strategies.storm.table.summary import summarize
+from nemesis.search_memory.table.cells import State
+from nemesis.search_memory.table.situations import FIRST_START, REPLAYED, all_cells
+from nemesis.search_memory.table.summary import summarize
 from reports.text.caveats import caveats_of
 from tests.guilty_twins import guilty_twin
 

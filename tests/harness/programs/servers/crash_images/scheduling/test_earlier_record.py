@@ -2,9 +2,9 @@
 
 import pytest
 
-from harness.backends.virtual.crash_images import Situation
+from harness.programs.servers.crash_images.earlier_record import history_until
+from harness.programs.virtual.crash_images import Situation
 from harness.record.rows import Operation
-from harness.runs.crash_images.earlier_record import history_until
 
 
 @pytest.mark.parametrize(("answered_ns", "outcome"), [(301, "ok"), (901, "info")])

@@ -6,11 +6,11 @@ import pytest
 from msgspec.structs import replace
 
 import harness
-from harness.backends.virtual.crash_images import ImageOrder
-from harness.backends.virtual.disk.situations import LARGE_VALUES, LATER_WRITES
 from harness.failures.reproducing.runner import runner_for
-from harness.runs.crash_images.plans import Moment, Variant, plan_for
-from harness.runs.crash_images.taking import Harvest, taking_images
+from harness.programs.servers.crash_images.plans import Moment, Variant, plan_for
+from harness.programs.servers.crash_images.taking import Harvest, taking_images
+from harness.programs.virtual.crash_images import ImageOrder
+from harness.programs.virtual.disk.situations import LARGE_VALUES, LATER_WRITES
 from harness.stored.plans import load_plan
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan

@@ -1,4 +1,4 @@
-from harness.campaigns.crash_images import shelf
+from harness.programs.servers.crash_images.scheduling import shelf
 
 
 def test_files_stay_within_the_bound_and_free_their_room(tmp_path, monkeypatch):

@@ -13,13 +13,13 @@ from harness import Refused, Specification, earlier, invariant, key, operation, 
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.checkers.calls import Call
 from harness.checkers.linearizability.history import NEVER
-from harness.clients.caller import describe_exception
 from harness.errors import UserError
 from harness.examples import hotel
+from harness.programs.clients.caller import describe_exception
+from harness.programs.servers.specifications.description import describe
+from harness.programs.servers.specifications.preflight.check import check_calls
+from harness.programs.servers.specifications.workload import workload_of
 from harness.record.rows import RecordedRun
-from harness.runs.preflight.check import check_calls
-from harness.workloads.specified.description import describe
-from harness.workloads.specified.workload import workload_of
 
 
 class NotFound(Exception): ...
@@ -250,7 +250,7 @@ for line in sys.stdin:
 @pytest.fixture
 def few_calls(monkeypatch):
     """For tests in which the comparison with the service has nothing to find."""
-    monkeypatch.setattr("harness.runs.preflight.check.RATE", 30.0)
+    monkeypatch.setattr("harness.programs.servers.specifications.preflight.check.RATE", 30.0)
 
 
 def edited_template(folder, *edits):

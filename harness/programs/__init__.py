@@ -1,0 +1,1 @@
+"""Tests any Linux program: its two backends, its clients and its checks."""

@@ -1,0 +1,1 @@
+"""Optional features for servers with clients: storms, crash images, specifications, containers and applications."""

@@ -1,0 +1,1 @@
+"""The variables of a system file, which follow the rules of Compose."""

@@ -1,0 +1,1 @@
+"""What a user declares in a specification, and how a record holds its calls."""

@@ -1,0 +1,1 @@
+"""What a campaign remembers of its search, and stores with its results."""

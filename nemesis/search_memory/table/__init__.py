@@ -1,0 +1,1 @@
+"""The table of steps and faults, as a campaign stores it."""
