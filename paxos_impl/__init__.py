@@ -3,8 +3,8 @@
 To read the protocol, start with ``acceptor``, ``proposing.phases``, ``proposer`` and ``learner``.
 ``docs/internals/paxos-code.md`` describes the other packages, and maps the rules of the papers to the code.
 
-Only ``process`` and ``ipc`` read a clock, create random numbers, or open a socket or file; ``tests/paxos_impl`` verifies
-that.
+Only ``library``, ``process`` and ``ipc`` read a clock, create random numbers, or open a socket or file;
+``tests/paxos_impl`` verifies that.
 
 Size limits
 -----------

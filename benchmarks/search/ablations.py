@@ -22,7 +22,7 @@ ABLATIONS = {
     "line-sweep": _without_sweeps("line sweep"),
     "race-sweep": _without_sweeps("race sweep"),
     "send-sweep": _without_sweeps("send sweep"),
-    "broken-connections": {"search_memory/kinds.py": "ONLY_ON_REQUEST |= {SEVER}"},
+    "broken-connections": {"nemesis/search_memory/kinds.py": "ONLY_ON_REQUEST |= {SEVER}"},
     "writes-in-doubt": _without_stimuli("writes in doubt"),
     "forgotten-vote": _without_stimuli("forgotten vote"),
     "disturbed-transfers": _without_sweeps("crashed join", "live transfer"),
@@ -33,14 +33,14 @@ ABLATIONS = {
     "at-rest": {"harness/programs/servers/storm/strikes.py": "del STRIKES['at rest']"},
     "endurance": _without_stimuli("minority away", "growing lag", "large batch"),
     "lost-tail": _without_stimuli("lost tail"),
-    "old-messages": {"search_memory/kinds.py": "ONLY_ON_REQUEST |= {WITHHOLD}"},
-    "interleaving": {"search_memory/kinds.py": "ONLY_ON_REQUEST |= {INTERLEAVE}"},
+    "old-messages": {"nemesis/search_memory/kinds.py": "ONLY_ON_REQUEST |= {WITHHOLD}"},
+    "interleaving": {"nemesis/search_memory/kinds.py": "ONLY_ON_REQUEST |= {INTERLEAVE}"},
     "surges": {
-        "search_memory/kinds.py": "ONLY_ON_REQUEST |= {'surge'}",
+        "nemesis/search_memory/kinds.py": "ONLY_ON_REQUEST |= {'surge'}",
         "harness/programs/servers/storm/__init__.py": "LIGHT_RATES = VIRTUAL_RATES; FEW_CLIENTS = CLIENTS",
     },
 }
-"""Mechanism -> a file in ``nemesis`` -> the code to append to it."""
+"""Mechanism -> a file -> the code to append to it."""
 
 
 def copy_without(tree: Path, mechanisms: Iterable[str], copy: Path) -> Path:
@@ -49,8 +49,8 @@ def copy_without(tree: Path, mechanisms: Iterable[str], copy: Path) -> Path:
         shutil.copytree(tree / folder, copy / folder, ignore=shutil.ignore_patterns("__pycache__"))
     for mechanism in mechanisms:
         for name, code in ABLATIONS[mechanism].items():
-            path = copy / "nemesis" / name
+            path = copy / name
             if not path.exists():
-                raise click.UsageError(f"--without {mechanism}: that revision has no nemesis/{name}")
+                raise click.UsageError(f"--without {mechanism}: that revision has no {name}")
             path.write_text(f"{path.read_text()}\n{code}\n")
     return copy

@@ -1,7 +1,7 @@
 """One run of `torture maelstrom`, with its progress, verdict and report. ``options`` are those of the command.
 
-There are two verdicts: ours, and the one that Maelstrom would give (``foreign/maelstrom/like_maelstrom.py``). The latter is printed
-if they differ, and decides the exit code with --like-maelstrom.
+There are two verdicts: ours, and the one that Maelstrom would give (``foreign/maelstrom/like_maelstrom.py``). The
+latter is printed if they differ, and decides the exit code with --like-maelstrom.
 """
 
 import shutil

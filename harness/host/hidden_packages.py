@@ -18,7 +18,7 @@ def explaining_hidden_packages() -> Iterator[None]:
         if spec is None:
             raise
         place = Path(next(iter(spec.submodule_search_locations or ()), spec.origin or ""))
-        if place.resolve() == Path(__file__).parent.with_name(package).resolve():
+        if place.resolve() == Path(__file__).parents[1].with_name(package).resolve():
             raise
         raise ImportError(
             f"the harness needs its own package `{package}`, but {place} hides it; "

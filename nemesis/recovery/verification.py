@@ -1,7 +1,7 @@
 """Verification: waits until the system works again, during a run (the step ``verify``) or at its end.
 
-The clients do the probing (``harness/programs/clients/verifier.py``). This module starts the probing, enforces the deadline, and
-turns the clients' report into evidence, whose ``outcome`` is ``passed``, ``failed`` or ``skipped``.
+The clients do the probing (``harness/programs/clients/verifier.py``). This module starts the probing, enforces the
+deadline, and turns the clients' report into evidence, whose ``outcome`` is ``passed``, ``failed`` or ``skipped``.
 """
 
 from collections.abc import Collection

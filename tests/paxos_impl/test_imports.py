@@ -8,7 +8,8 @@ import pytest
 import paxos_impl
 
 PACKAGE = Path(paxos_impl.__file__).parent
-HOSTED = {"process", "ipc", "__init__.py", "__main__.py"}
+OF_LIBRARY = "admin clients safety tcp agent_reports cluster descriptors founding home identity local_directories"
+HOSTED = ("process", "ipc", "__init__", "__main__", *(f"library.{name}" for name in OF_LIBRARY.split()))
 """The parts that run agents in operating-system processes, or export them. They may do what the others must not."""
 FORBIDDEN = {
     "asyncio", "builtins.open", "concurrent", "ctypes", "datetime", "io", "mmap", "multiprocessing", "os", "pathlib",
@@ -27,7 +28,12 @@ PASSIVE = {
 }
 """Imports that serve only to recognise a user's values, default factories and signal handlers."""
 
-MODULES = sorted(path for path in PACKAGE.rglob("*.py") if path.relative_to(PACKAGE).parts[0] not in HOSTED)
+
+def is_hosted(module: str) -> bool:
+    return f"{module}.".startswith(tuple(f"{name}." for name in HOSTED))
+
+
+MODULES = sorted(path for path in PACKAGE.rglob("*.py") if not is_hosted(".".join(path.relative_to(PACKAGE).parts)))
 
 
 def imported(tree: ast.AST) -> set[str]:
@@ -39,7 +45,7 @@ def imported(tree: ast.AST) -> set[str]:
             assert node.level == 0, "imports are absolute here"
             found.add((node.module or "").partition(".")[0])
             if node.module == "paxos_impl" or (node.module or "").startswith("paxos_impl."):
-                found.add("process" if "process" in (node.module or "") else "paxos_impl")
+                found.add("process" if is_hosted(node.module.removeprefix("paxos_impl.")) else "paxos_impl")
     return found
 
 

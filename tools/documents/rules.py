@@ -98,7 +98,7 @@ def document() -> str:
     for checker in checkers_with_rules():
         if checker.name.startswith("paxos/"):
             paxos.append(checker)
-        elif checker.name.startswith(("checkers/linearizability/", "checkers/histories/")):
+        elif checker.name.startswith(("checkers/linearizability/", "foreign/histories/")):
             models.append(checker)
         elif checker.name != _SUMMARY_OF_ANOMALIES:
             general += checker.rules

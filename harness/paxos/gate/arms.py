@@ -56,8 +56,8 @@ _TOURS = {
 
 _TCP = ("paxos_impl/library/tcp/", "paxos_impl/__main__.py")
 _LIBRARY_API = ("paxos_impl/library/clients/", "paxos_impl/library/cluster.py", "paxos_impl/settings.py")
-_PROCESS_BACKEND = ("harness/host/", "harness/paxos/backends/processes/")
-_REAL_ONLY = ("paxos_impl/process/", "paxos_impl/ipc/", *_TCP, *_LIBRARY_API, *_PROCESS_BACKEND)
+_PROCESS_BACKEND = ("harness/host/children.py", "harness/paxos/launcher.py", "harness/paxos/backends/processes/")
+_REAL_ONLY = ("paxos_impl/process/", "paxos_impl/ipc/", "paxos_impl/library/", *_TCP, *_LIBRARY_API, *_PROCESS_BACKEND)
 
 
 class Arm(NamedTuple):

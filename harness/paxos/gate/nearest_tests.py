@@ -13,7 +13,13 @@ _MODELS = "tests/models/"
 _AGREEMENT_TESTS = f"{SYSTEM_TESTS}agreement/"
 _RULE_TESTS = f"{SYSTEM_TESTS}rules/"
 _TESTS_OF_FAULTS = "tests/harness/backends/observers/"
-_APPLIES_FAULTS = ("nemesis/", "harness/backends/", "harness/paxos/backends/processes/")
+_APPLIES_FAULTS = (
+    "nemesis/",
+    "harness/backends/",
+    "harness/programs/boxes/",
+    "harness/paxos/launcher.py",
+    "harness/paxos/backends/processes/",
+)
 _OWN_PAXOS_TESTS = ("tests/harness/programs/consensus", "tests/harness/programs/consensus/checkers")
 _LEFT_OUT = ("tests/journeys/", f"{SYSTEM_TESTS}mutants/")
 

@@ -18,12 +18,11 @@ PINNED_VERSIONS = "constraints.txt"
 UNUSED = ("paxos_impl/mutants/",)
 ABOVE_RUNS = (
     "reports/",
-    *(f"harness/{layer}/" for layer in ("commands", "devtools", "make_torture", "profiling", "regression")),
+    *(f"harness/{layer}/" for layer in ("campaigns/profiling", "commands", "devtools", "regression")),
 )
 """What neither configures, hosts nor checks the system. A change there gets only its tests."""
 OWN_PAXOS_ONLY = (
     "harness/programs/consensus/",
-    "harness/programs/consensus/strategy/",
     "nemesis/scheduling/episodes/",
 )
 """What only tests a user's Paxos. No run of the built-in one enters it."""

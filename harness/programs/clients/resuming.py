@@ -13,7 +13,8 @@ EARLIER_HISTORY = "history/before-crash.rows"
 
 def can_resume(workload: type[Workload]) -> bool:
     """A user's subclass may keep state that the history does not show."""
-    is_bundled = all(base.__module__.startswith("harness.workloads.") for base in workload.__mro__[:-1])
+    packages = ("harness.workloads.", "harness.programs.servers.specifications.")
+    is_bundled = all(base.__module__.startswith(packages) for base in workload.__mro__[:-1])
     return is_bundled and issubclass(workload, ResumableWorkload)
 
 

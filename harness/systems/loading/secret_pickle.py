@@ -13,15 +13,18 @@ import os
 import pickle
 import re
 from contextlib import suppress
+from importlib import import_module
 from pathlib import Path
 from types import CodeType, FunctionType, LazyImportType, ModuleType
 from typing import Any
 
+from cloudpickle.cloudpickle import subimport
 lazy import cloudpickle
 
 from harness.record.redaction.credentials import can_be_secret, is_plain_word
 from harness.record.redaction.masking import PLACEHOLDER, Mask, looks_secret, reveal, shell_secrets
 from harness.record.redaction.secret_spellings import FRAGMENT_BYTES
+from harness.stored.module_paths import current_module
 from harness.systems.loading.imported_files import imported_files, string_literals
 from harness.systems.loading.used_names import all_names
 from harness.systems.own_code.places import with_source
@@ -133,7 +136,16 @@ def _is_read_again(name: str, value: str) -> bool:
     return is_distinctive or looks_secret(name, value, used=True)
 
 
+def _import_stored(name: str) -> ModuleType:
+    return import_module(current_module(name))
+
+
 class _Unpickler(pickle.Unpickler):
+    def find_class(self, module: str, name: str) -> object:
+        if (module, name) == (subimport.__module__, subimport.__name__):  # cloudpickle stores a module as this call
+            return _import_stored
+        return super().find_class(current_module(module), name)
+
     def persistent_load(self, stand_in: str | tuple[str | bytes, list[Variables]]) -> object:
         if isinstance(stand_in, str):
             return os.environ

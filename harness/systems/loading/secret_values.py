@@ -1,6 +1,7 @@
 """The secrets of a plan's code: in the variables that it uses, and in the files of its project.
 
-``harness/record/redaction/masking.py`` has the rule for variables, and ``harness/record/redaction/secret_files.py`` that for files.
+``harness/record/redaction/masking.py`` has the rule for variables, and ``harness/record/redaction/secret_files.py``
+that for files.
 """
 
 import os

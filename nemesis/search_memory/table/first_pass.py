@@ -1,7 +1,7 @@
 """The *first pass* gives each known step one kill or power cut, before any step gets its other faults.
 
-Crash tests do that for the steps on the disk (``harness/programs/servers/crash_images/scheduling``), and runs for an application's
-requests. A step leaves the pass once its crash has been tried, even if that has missed.
+Crash tests do that for the steps on the disk (``harness/programs/servers/crash_images/scheduling``), and runs for an
+application's requests. A step leaves the pass once its crash has been tried, even if that has missed.
 """
 
 from collections.abc import Iterable, Iterator

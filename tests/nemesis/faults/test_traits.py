@@ -31,6 +31,9 @@ CHOOSE_FAULTS = (
     "nemesis/wording/clockless_steps.py",
     "nemesis/plan/clockless_steps.py",
     "nemesis/strategies/",
+    "nemesis/search_memory/",
+    "harness/programs/consensus/strategy/",
+    "harness/programs/servers/storm/",
 )
 """These define or choose faults. They name them, because a new kind must not change the plan of a seed."""
 OTHER_LISTS = {

@@ -20,16 +20,22 @@ from harness.workloads.equality.states import fingerprint
 AUDITED_AT_FIRST = 100
 AUDIT_INTERVAL = 100
 """An audit costs several steps, so after the first steps of a function only one in so many gets one."""
+BUNDLED_MODELS = (
+    "harness.checkers.",
+    "harness.foreign.histories.",
+    "harness.programs.servers.specifications.checking.",
+)
+"""The packages that have the models of the harness."""
 
 
 def is_bundled(model: Model) -> bool:
     """Whether its ``functions`` are certain. A user's subclass may handle more than it lists."""
-    return type(model).__module__.startswith("harness.checkers.")
+    return type(model).__module__.startswith(BUNDLED_MODELS)
 
 
 def is_own(model: Model) -> bool:
     """Whether it is a user's model. A subclass of a bundled model keeps the conventions of that model."""
-    bundled_bases = [base for base in type(model).__mro__ if base.__module__.startswith("harness.checkers.")]
+    bundled_bases = [base for base in type(model).__mro__ if base.__module__.startswith(BUNDLED_MODELS)]
     return bundled_bases == [Model]
 
 

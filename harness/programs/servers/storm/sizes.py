@@ -1,6 +1,7 @@
 """The sizes of values and batches. Buffers, frames and batches have limits that short values never reach.
 
-*Trials* find the largest value that the system accepts (``harness/programs/clients/size_trials.py``). Only such values are used.
+*Trials* find the largest value that the system accepts (``harness/programs/clients/size_trials.py``). Only such values
+are used.
 """
 
 import math

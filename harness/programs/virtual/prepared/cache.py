@@ -110,5 +110,6 @@ def _version(path: str, was_opened: bool) -> tuple[str, int]:
 @cache
 def _code_version() -> int:
     """A change to the simulation may change what the same commands produce."""
-    backends = Path(__file__).parents[2]
-    return zlib.crc32(b"".join(path.read_bytes() for path in sorted(backends.rglob("*.py"))))
+    package = Path(__file__).parents[3]
+    sources = [*package.glob("backends/**/*.py"), *package.glob("programs/virtual/**/*.py")]
+    return zlib.crc32(b"".join(path.read_bytes() for path in sorted(sources)))

@@ -22,7 +22,7 @@ from tests.harness.runs.habits import plan_with
 
 pytestmark = pytest.mark.usefixtures("virtual_time")
 STORE = Path(harness.__file__).parent / "examples" / "my_store.py"
-MAELSTROM_NODE = Path(__file__).parents[2] / "maelstrom" / "nodes" / "node.py"
+MAELSTROM_NODE = Path(__file__).parents[2] / "foreign" / "maelstrom" / "nodes" / "node.py"
 SYSTEM = """
 import sys
 from harness import System

@@ -1,8 +1,8 @@
 """Loads a Compose project: its files with their overrides, ``include`` and ``extends``, and the active profiles.
 
-``torture init`` translates the project into a *system file* (``harness/programs/servers/containers/from_compose/system_file.py``). Strings
-stay *templates*, such as ``${TAG}``, which that file expands at each run. *Notes* tell the user what the translation
-leaves out.
+``torture init`` translates the project into a *system file*
+(``harness/programs/servers/containers/from_compose/system_file.py``). Strings stay *templates*, such as ``${TAG}``,
+which that file expands at each run. *Notes* tell the user what the translation leaves out.
 """
 
 import os
