@@ -48,7 +48,7 @@ lazy from nemesis.plan.reproducer import Symptom, Wait
 lazy from nemesis.strategy import Strategy
 lazy from paxos_impl.ipc.seq_queue import SeqQueue
 lazy from reports.model import RunModel
-lazy from reports.paxos import slot_grid as agreement
+lazy from reports.paxos import slot_grid
 
 CLIENT_HOOKS = ("connect", "connect_cluster", "client_command")
 
@@ -279,9 +279,9 @@ class SystemKind(ABC):
         """The indexes of the calls whose wrong results an injected fault explains."""
         return frozenset()
 
-    def slots(self, model: RunModel) -> agreement.Slots | None:
+    def slots(self, model: RunModel) -> slot_grid.Slots | None:
         """The report's grid of learned values. None if no node has learned any."""
-        return agreement.traced_slots(model)
+        return slot_grid.traced_slots(model)
 
     # Shrinking and explaining.
 

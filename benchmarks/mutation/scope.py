@@ -87,8 +87,8 @@ AREAS = {
         ),
     ),
     "agreement": Area(
-        _whole_files("harness/programs/consensus/checkers", "agreement validity printed_record submission_times")
-        | _whole_files("harness/checkers", "learned_values"),
+        _whole_files("harness/programs/consensus/checkers", "learned_lines validity printed_record submission_times")
+        | _whole_files("harness/checkers", "agreement"),
         tests=("tests/harness/programs/consensus",),
     ),
     "votes": Area(

@@ -1,11 +1,26 @@
-"""The definition of agreement, which every checker and report uses: learners learn one value for each instance.
+"""The agreement checker: all learners must learn the same value in each instance.
 
-The online oracle of the built-in Paxos keeps less state, as it runs at every event. A test holds it to this definition.
+The evidence comes from the built-in Paxos's record (``paxos/checkers/learned_slots.py``), from the lines of the pattern
+`learned` (``consensus/checkers/learned_lines.py``), or from those of a system's `agreement` (``checks/log_agreement.py``).
+Each source only adds what its learners have learned, and words a conflict. An incomplete record will do, since two values
+that differ are always a violation.
+
+The simulator's oracle keeps less state, as it runs at every event. A test holds it to this definition.
+
+Rules
+-----
+* agreement/two-values: all learners, also after restarts, learn the same value in an instance (Paxos Made Simple 2.1).
 """
 
-from collections.abc import Hashable
+from collections.abc import Callable, Hashable, Iterable
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
+from harness.record.results import TWO_VALUES, Coverage, Violation
+
+NAME = "agreement"
+ABOUT = "All learners learn the same value in each instance."
 MAX_SIDES = 16
 
 
@@ -48,6 +63,21 @@ class LearnedValues[Instance: Hashable, Evidence]:
         if instance in self.conflicts:
             _join_side(self.sides[instance], learner, value)
         self.known.setdefault(learner, set()).add(instance)
+
+    def violations(
+        self,
+        describe: Callable[[Instance, Learned[Evidence], Learned[Evidence]], Violation],
+        instances: Iterable[Instance] | None = None,
+    ) -> list[Violation]:
+        """One for each instance with two values. A source can limit them to some of these ``instances``."""
+        disputed = self.conflicts if instances is None else instances
+        described = (describe(instance, self.first[instance], self.conflicts[instance]) for instance in disputed)
+        return [replace(violation, rule=TWO_VALUES) for violation in described]
+
+    def coverage(self, unit: str) -> Coverage:
+        """Only an instance that two learners have learned is evidence."""
+        why = "only one learner learned the others" if self.compared else "no two learners learned the same one"
+        return Coverage(len(self.compared), len(self.first), unit, why=why, optional=True)
 
     def missed_by(self, learner: str) -> list[Instance]:
         """The instances that only other learners have learned, the oldest first."""

@@ -40,6 +40,7 @@ EXIT_USAGE = 2
 EXIT_INTERRUPTED = 130
 CHECK_PREFIX = "check/"
 """Marks an entry of ``not_tried`` that names a check of a ``Consensus``, and not a fault."""
+TWO_VALUES = "agreement/two-values"
 STATES_DIFFER = "agreement/states-differ"
 DIAGNOSIS = "diagnosis"
 """In the details of a specification's violation: the ``kind`` of mistake that would explain its first operation, the
@@ -124,7 +125,7 @@ class CheckResult(msgspec.Struct, frozen=True, omit_defaults=True):
 
 def is_disagreement(violation: Violation) -> bool:
     """Whether two learners have logged different values. Wrong answers and crashes usually follow from that."""
-    return violation.rule == "agreement/two-values" and bool(violation.anomaly)
+    return violation.rule == TWO_VALUES and bool(violation.anomaly)
 
 
 def blames_calls(violation: Violation) -> bool:

@@ -15,6 +15,7 @@ MOVED = {
     "harness.checkers.blackbox.visible_changes": "harness.programs.servers.specifications.checking.visible_changes",
     "harness.checkers.histories": "harness.foreign.histories",
     "harness.checkers.linearizability.specified": "harness.programs.servers.specifications.checking",
+    "harness.checkers.learned_values": "harness.checkers.agreement",
     "harness.cli": "harness.commands.cli",
     "harness.clients": "harness.programs.clients",
     "harness.clients.script": "harness.programs.servers.specifications.scripting.script",

@@ -10,8 +10,7 @@ from hypothesis import strategies as st
 
 from harness.checkers.agreement import LearnedValues
 from harness.programs.checks import log_agreement
-from harness.programs.consensus.checkers import learned_lines as agreement
-from harness.programs.consensus.checkers import validity
+from harness.programs.consensus.checkers import learned_lines, validity
 from harness.record.results import Verdict
 from tests.harness.programs.checks.recordings import Run
 from tests.harness.programs.consensus.checkers.test_checks import Record
@@ -41,7 +40,7 @@ RISING_NUMBERS = (
 
 
 @st.composite
-def learned_lines(draw):
+def decision_lines(draw):
     """(node, incarnation, key, value), in the order of time. Most lines agree, so that one difference decides."""
     usual = dict(zip(KEYS, draw(st.tuples(*[st.sampled_from(VALUES)] * len(KEYS))), strict=True))
     choices = list(product(NODES, (False, False, True), KEYS, (None,) * 3 * len(VALUES) + VALUES))
@@ -77,7 +76,7 @@ def emptied(directory):
 
 
 @examples(60)
-@given(learned_lines())
+@given(decision_lines())
 def test_learned_values_name_each_conflict_and_its_sides(lines):
     learned = LearnedValues()
     for number, (node, _, key, value) in enumerate(lines):
@@ -97,7 +96,7 @@ def test_learned_values_name_each_conflict_and_its_sides(lines):
 
 
 @examples(40)
-@given(lines=learned_lines())
+@given(lines=decision_lines())
 def test_log_patterns_fail_exactly_for_contradicting_lines(directory, lines):
     run = Run(emptied(directory), PATTERNS.strip())
     for time_s, (node, incarnation, key, value) in enumerate(lines, 1):
@@ -134,7 +133,7 @@ def test_counter_fails_exactly_if_it_decreases_for_one_node_and_key(directory, n
 
 
 @examples(40)
-@given(lines=learned_lines(), not_submitted=st.sets(st.sampled_from(VALUES), max_size=1))
+@given(lines=decision_lines(), not_submitted=st.sets(st.sampled_from(VALUES), max_size=1))
 def test_consensus_fails_exactly_for_two_values_or_an_invented_one(directory, lines, not_submitted):
     record = Record(emptied(directory))
     for value in VALUES:
@@ -143,7 +142,7 @@ def test_consensus_fails_exactly_for_two_values_or_an_invented_one(directory, li
     for time_s, (node, incarnation, key, value) in enumerate(lines, 1):
         record.log(time_s, f"learned {key} {value}", [node], incarnation)
     case = record.case()
-    result = agreement.check(case)
+    result = learned_lines.check(case)
     conflicts = disputed(values_of(lines))
     assert {violation.details["instance"] for violation in result.violations} == conflicts
     assert (result.verdict is Verdict.PASS) == (bool(disputed(nodes_of(lines))) and not conflicts)

@@ -3,16 +3,15 @@
 from harness.checkers.case import Case
 from harness.checkers.properties import Demand, Demands, beyond_model, checked_by, not_applicable
 from harness.checkers.recorded import linearizable
-from harness.paxos.checkers import crashes, durability, invariants, liveness, validity, witness
-from harness.paxos.checkers import learned_slots as agreement
+from harness.paxos.checkers import crashes, durability, invariants, learned_slots, liveness, validity, witness
 
 
 def paxos_demands(case: Case) -> Demands:
     if case.plan.steps:
         return _of_steps()
-    of_learners = checked_by(agreement.NAME)
+    of_learners = checked_by(learned_slots.NAME)
     if len(case.roster.learner_names) < 2:
-        of_learners = not_applicable("the cluster has one learner", agreement.NAME)
+        of_learners = not_applicable("the cluster has one learner", learned_slots.NAME)
     lost = next(iter(crashes.lost_majority(case)), "")
 
     def with_majority(*checks: str) -> Demand:
@@ -37,7 +36,7 @@ def _of_steps() -> Demands:
     undecided = "the plan's steps end before that"
     no_clock = "a plan with steps has no clock, and is never healed"
     return Demands(
-        agreement=not_applicable(undecided, agreement.NAME),
+        agreement=not_applicable(undecided, learned_slots.NAME),
         validity=not_applicable(undecided, validity.NAME),
         votes=checked_by(invariants.NAME),
         acknowledged_writes=not_applicable(undecided, durability.NAME),

@@ -18,8 +18,7 @@ from harness.checkers.case import Case
 from harness.checkers.coverage import all_of, derive_verdict
 from harness.checkers.properties import decide, why_inconclusive
 from harness.checkers.recorded import linearizable
-from harness.paxos.checkers import crashes, invariants
-from harness.paxos.checkers import learned_slots as agreement
+from harness.paxos.checkers import crashes, invariants, learned_slots
 from harness.paxos.checkers.demands import paxos_demands
 from harness.paxos.checkers.registry import SIMULATED
 from harness.paxos.checkers.violations import problems_as_violations
@@ -213,7 +212,7 @@ def check_end_of_run(case: Case, compared_slots: int, steps: int) -> Ending:
     if violations:
         return Ending(violations)
     by_oracles = {
-        agreement.NAME: all_of(compared_slots, "decided slots"),
+        learned_slots.NAME: all_of(compared_slots, "decided slots"),
         invariants.NAME: all_of(steps, "steps"),
         crashes.NAME: all_of(len(case.roster.names), "nodes"),
     }

@@ -1,33 +1,30 @@
-"""Agreement: all learners learned and applied one value for each slot, also after restarts.
-
-The check works on an incomplete record too, since two rows that differ are always a violation. It does not decide which
-value is right, and counts as not tested if no two learners have learned the same slot.
-
-Rules
-* agreement/two-values: all learners, also after restarts,
-  learn and apply one value for each slot (Paxos Made Simple 2.1).
-"""
+"""The evidence for ``checkers/agreement.py``: the slots that the built-in Paxos has recorded as learned and applied."""
 
 from harness.checkers.agreed_log import Chosen, Learner, brief, learned_slots
+from harness.checkers.agreement import ABOUT, NAME, Learned
 from harness.checkers.case import Case, conclude
-from harness.record.results import CheckResult, Coverage, Violation
+from harness.record.results import TWO_VALUES, CheckResult, Violation
 from harness.record.rows import AgentEvent
 
-NAME = "agreement"
-ABOUT = "All learners, over all incarnations, learned and applied the same value in each slot."
+__all__ = ["ABOUT", "NAME", "check"]
 NOT_SIMULATED = "the oracle ``decisions`` sees every learned value when it is learned"
+
+type Evidence = tuple[Learner, AgentEvent] | None
 
 
 def check(case: Case) -> CheckResult:
     learned = learned_slots(case.decided.items())
-    conflicts = learned.conflicts.items()
-    violations = [_two_values(slot, case.log[slot], *other.evidence) for slot, other in conflicts if other.evidence]
+
+    def describe(slot: int, _first: Learned[Evidence], second: Learned[Evidence]) -> Violation:
+        assert second.evidence is not None
+        return _two_values(slot, case.log[slot], *second.evidence)
+
     compared = len(learned.compared)
     stats = {"rows": learned.count, "slots": len(case.log), "compared": compared}
     summary = f"{compared:,} slots compared, one value per slot"
-    why = "no two learners have learned the same slot" if learned.first and not compared else ""
-    coverage = Coverage(compared, len(learned.first), "decided slots", why=why, optional=True)
-    return conclude(NAME, ABOUT, case, (), violations, summary, stats, coverage=coverage)
+    return conclude(
+        NAME, ABOUT, case, (), learned.violations(describe), summary, stats, learned.coverage("decided slots")
+    )
 
 
 def _two_values(slot: int, chosen: Chosen, second: Learner, row: AgentEvent) -> Violation:
@@ -38,7 +35,7 @@ def _two_values(slot: int, chosen: Chosen, second: Learner, row: AgentEvent) -> 
     verb = "learned" if row.kind == "chosen" else "applied"
     event = {"time_ns": row.time_ns, "ballot": row.ballot, "kind": row.kind}
     return Violation(
-        rule="agreement/two-values",
+        rule=TWO_VALUES,
         sentence=(
             f"slot {slot} holds two values: "
             f"{first_name} (incarnation {first_incarnation}) learned {brief(chosen.value)}, "

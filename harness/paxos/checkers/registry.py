@@ -17,19 +17,19 @@ from harness.paxos.checkers import (
     durability,
     exactly_once,
     invariants,
+    learned_slots,
     liveness,
     local_reads,
     sessions,
     validity,
     witness,
 )
-from harness.paxos.checkers import learned_slots as agreement
 from harness.record.results import CheckResult
 
 MODULES = (
     completeness,
     crashes,
-    agreement,
+    learned_slots,
     validity,
     exactly_once,
     sessions,

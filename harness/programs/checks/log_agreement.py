@@ -14,10 +14,12 @@ Rules
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from functools import partial
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
+from harness.checkers.agreement import Learned
 from harness.checkers.case import MAX_VIOLATIONS, Case, conclude
 from harness.checkers.printed_steps import (
     cut_line_excuse,
@@ -48,7 +50,7 @@ from harness.record.excuses import RULES, STUCK_LEARNER, Excuse, in_one_run, not
 from harness.record.line_matches import swallows_another
 from harness.record.log_format import LONGEST_WHOLE_LINE
 from harness.record.log_lines import LogLine, Printed
-from harness.record.results import CheckResult, Coverage, Verdict, Violation
+from harness.record.results import TWO_VALUES, CheckResult, Coverage, Verdict, Violation
 from harness.systems.loading.declared import groups
 from harness.text.lists import joined
 from harness.text.prefixes import shared_length
@@ -190,7 +192,8 @@ class _Check:
     def _compare_values(self, name: str, pattern: str) -> None:
         is_smallest_size = self._is_one_node and 1 in self._settings.cluster_sizes
         learned = logged_values(self._read(name, pattern, may_be_absent=is_smallest_size, must_agree=True))
-        self._violations += (self._two_values(name, key, learned) for key in self._disputed(name, pattern, learned))
+        disputed = self._disputed(name, pattern, learned)
+        self._violations += learned.violations(partial(self._two_values, name), disputed)
         self._instances += len(learned.first)
         self._compared += len(learned.compared)
         if learned.compared:
@@ -227,7 +230,7 @@ class _Check:
         if not certain and (ambiguity := why_ambiguous(f"the pattern {name!r}", steps)):
             self._gaps.append(ambiguity)
             conflict = f"two lines of the pattern {name!r} have different values for one key"
-            self._excused.append(withholding_excuse("agreement/two-values", conflict, ambiguity))
+            self._excused.append(withholding_excuse(TWO_VALUES, conflict, ambiguity))
         return certain[: MAX_VIOLATIONS + 1]
 
     def _lags(self, name: str, learned: LoggedValues) -> list[str]:
@@ -292,9 +295,9 @@ class _Check:
         violation = self._run.violation(text, before, line, rule="agreement/two-claims", anomaly="Split brain")
         return replace(violation, values=(first, second), details={"pattern": name, "key": key})
 
-    def _two_values(self, name: str, key: str, learned: LoggedValues) -> Violation:
-        first, first_value, before = learned.first[key]
-        second, second_value, line = learned.conflicts[key]
+    def _two_values(self, name: str, key: str, earlier: Learned[LogLine], later: Learned[LogLine]) -> Violation:
+        first, first_value, before = earlier
+        second, second_value, line = later
         old, new = contrasted(str(first_value), str(second_value), MAX_VALUE_LENGTH)
         what = f"{name} {key}".strip()
         restarted = line.source == before.source and line.incarnation != before.incarnation
@@ -303,7 +306,7 @@ class _Check:
             f"{with_role(first, self._roles)} logged {what} as `{old}` at {instant(before.time_ns)}, "
             f"but {with_role(second, self._roles)} logged it as `{new}` at {instant(line.time_ns)}{again}"
         )
-        violation = self._run.violation(text, before, line, rule="agreement/two-values", anomaly="Divergence")
+        violation = self._run.violation(text, before, line, rule=TWO_VALUES, anomaly="Divergence")
         return replace(violation, values=(old, new), details={"pattern": name, "key": key})
 
 

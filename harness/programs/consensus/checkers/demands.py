@@ -4,8 +4,7 @@ from harness.checkers.case import Case
 from harness.checkers.properties import Demand, Demands, checked_by, not_applicable, waived
 from harness.programs.checks import crashes, not_formed, recovery
 from harness.programs.checks.demands import black_box_demands
-from harness.programs.consensus.checkers import acknowledged, validity, votes
-from harness.programs.consensus.checkers import learned_lines as agreement
+from harness.programs.consensus.checkers import acknowledged, learned_lines, validity, votes
 from harness.programs.consensus.checkers.client_values import is_plain_write
 from harness.programs.consensus.checkers.liveness import Liveness
 from harness.programs.consensus.checkers.printed_record import record_of
@@ -20,7 +19,7 @@ def consensus_demands(case: Case) -> Demands:
     declared = record_of(case).declared
     liveness = Liveness(case)
     of_log = Demands(
-        agreement=checked_by(agreement.NAME),
+        agreement=checked_by(learned_lines.NAME),
         validity=validity.demand(case),
         votes=votes.demand(case),
         acknowledged_writes=not_applicable(_NO_CLIENT),

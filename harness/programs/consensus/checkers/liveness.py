@@ -43,7 +43,6 @@ from harness.programs.consensus.checkers.crashed_agents import (
 )
 from harness.programs.consensus.checkers.instance_gaps import Gaps
 from harness.programs.consensus.checkers.known_quorums import REMOVED_NOTE, has_harmed_disk, last_removed_ns
-from harness.programs.consensus.checkers.learned_lines import no_match
 from harness.programs.consensus.checkers.printed_record import ConsensusRecord, Step, quoted, record_of, values_of
 from harness.programs.consensus.checkers.quiet_periods import (
     BEHIND_RULE,
@@ -53,6 +52,7 @@ from harness.programs.consensus.checkers.quiet_periods import (
     earliest_verdict_ns,
 )
 from harness.programs.consensus.checkers.silent_agents import silent_agents
+from harness.programs.consensus.checkers.unmatched_patterns import no_match
 from harness.programs.consensus.system import CATCH_UP, GAPS, PROGRESS, probe_interval_s
 from harness.record.excuses import AIDED_LEARNER, SILENT_AGENT, UNCONFIRMED_GAP, UNLEARNED_INSTANCE, Excuse
 from harness.record.properties import Status

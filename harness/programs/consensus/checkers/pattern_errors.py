@@ -10,15 +10,14 @@ from msgspec.structs import replace
 from harness.checkers.case import Case
 from harness.checkers.printed_steps import stops_short, why_ambiguous, why_empty, why_misread
 from harness.checkers.withholding import withholding_excuses, without_violations
-from harness.programs.consensus.checkers import learned_lines as agreement
-from harness.programs.consensus.checkers import validity, votes
+from harness.programs.consensus.checkers import learned_lines, validity, votes
 from harness.programs.consensus.checkers.printed_record import ConsensusRecord, record_of
 from harness.programs.consensus.system import ACKNOWLEDGED, CATCH_UP, PATTERNS, PROGRESS
 from harness.record.line_matches import swallows_another
 from harness.record.results import CheckResult, Verdict
 
 _PATTERNS_OF = {
-    agreement.NAME: ("learned",),
+    learned_lines.NAME: ("learned",),
     validity.NAME: ("learned", "submitted"),
     votes.NAME: ("learned", "promised", "accepted", "submitted"),
     ACKNOWLEDGED: ("learned",),
@@ -40,7 +39,7 @@ def without_misreadings(case: Case, results: list[CheckResult]) -> list[CheckRes
 
 def _revised(result: CheckResult, record: ConsensusRecord, mistakes: dict[str, str]) -> CheckResult:
     why = next((mistakes[name] for name in _PATTERNS_OF.get(result.name, ()) if name in mistakes), "")
-    if result.name == agreement.NAME:
+    if result.name == learned_lines.NAME:
         if result.violations and (not why or _has_certain_conflict(record)):
             return result
         why = summary = why or next(iter(mistakes.values()))

@@ -19,8 +19,7 @@ from harness.programs.checks import (
     user_checkers,
 )
 from harness.programs.checks.facts import note
-from harness.programs.consensus.checkers import acknowledged, early_exits, liveness, validity, votes
-from harness.programs.consensus.checkers import learned_lines as agreement
+from harness.programs.consensus.checkers import acknowledged, early_exits, learned_lines, liveness, validity, votes
 from harness.programs.consensus.checkers.client_values import is_plain_write
 from harness.programs.consensus.checkers.known_quorums import first_change_of_model_ns
 from harness.programs.consensus.checkers.pattern_errors import without_misreadings
@@ -103,7 +102,7 @@ def _needing_all_lines(case: Case) -> set[str]:
     record = record_of(case)
     names = {votes.NAME, acknowledged.NAME, PROGRESS, CATCH_UP}
     if not record.has_numbered_instances:
-        names.add(agreement.NAME)
+        names.add(learned_lines.NAME)
     if not record.declared.has_load:
         names.add(validity.NAME)
     return names
@@ -167,6 +166,6 @@ def _check_record(case: Case) -> CheckResult:
     return conclude(name, about, case, ("history", "faults", "end"), [], summary, coverage=all_of(lines, "lines"))
 
 
-_OF_SAFETY = [*entries((agreement, validity)), (votes.NAME, votes.ABOUT, _check_votes)]
+_OF_SAFETY = [*entries((learned_lines, validity)), (votes.NAME, votes.ABOUT, _check_votes)]
 _PROGRESS = (PROGRESS, liveness.ABOUT_PROGRESS, liveness.check_progress)
 _CATCH_UP = (CATCH_UP, liveness.ABOUT_CATCH_UP, liveness.check_catch_up)

@@ -18,9 +18,9 @@ from harness.checkers.recording import Recording
 from harness.programs.checks.demands import MODEL_CHECKS
 from harness.programs.checks.facts import final_reads_end_ns
 from harness.programs.consensus.checkers.client_values import is_plain_write, is_value, values_in
-from harness.programs.consensus.checkers.learned_lines import no_match
 from harness.programs.consensus.checkers.printed_record import ConsensusRecord, Step, quoted, record_of
 from harness.programs.consensus.checkers.submission_times import Submissions
+from harness.programs.consensus.checkers.unmatched_patterns import no_match
 from harness.programs.consensus.system import VALIDITY
 from harness.record.excuses import STEP_IN_DOUBT, Excuse
 from harness.record.results import CheckResult, Verdict, Violation

@@ -26,11 +26,11 @@ from harness.checkers.properties import Demand, checked_by, not_applicable
 from harness.checkers.recording import Recording
 from harness.programs.consensus.checkers.ballot_order import Reading, readings
 from harness.programs.consensus.checkers.doubts import Doubt, Doubts
-from harness.programs.consensus.checkers.learned_lines import no_match
 from harness.programs.consensus.checkers.printed_record import ConsensusRecord, Step, quoted, record_of
 from harness.programs.consensus.checkers.step_order.best_evidence import uncertainty_in
 from harness.programs.consensus.checkers.step_order.uncertainty import Uncertainty
 from harness.programs.consensus.checkers.submission_times import Submissions
+from harness.programs.consensus.checkers.unmatched_patterns import no_match
 from harness.programs.consensus.checkers.vote_rules import Breach, VoteRules, first_of_each_rule
 from harness.record.excuses import STEP_IN_DOUBT, Excuse
 from harness.record.results import CheckResult, Verdict, Violation

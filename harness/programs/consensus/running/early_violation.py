@@ -6,8 +6,7 @@ comes when the run has cost twice as much. The calls are the same in every repla
 
 from harness.checkers.case import Case
 from harness.checkers.registry import guarded
-from harness.programs.consensus.checkers import learned_lines as agreement
-from harness.programs.consensus.checkers import votes
+from harness.programs.consensus.checkers import learned_lines, votes
 from harness.programs.consensus.checkers.known_quorums import first_change_of_model_ns
 from harness.record.results import CheckResult
 
@@ -27,7 +26,7 @@ class EarlyViolation:
     def broken_rule(self, case: Case, calls: int) -> str:
         """Empty if there is none. An error of a check is reported when the whole record is checked."""
         self._due_calls = GROWTH * calls
-        results = (guarded("", "", check, case) for check in (agreement.check, _check_votes))
+        results = (guarded("", "", check, case) for check in (learned_lines.check, _check_votes))
         rules = (violation.rule for result in results if result for violation in result.violations)
         return next((rule for rule in rules if rule in LASTING_RULES), "")
 

@@ -16,9 +16,9 @@ from harness.backends.registry import BACKENDS
 from harness.checkers.case import Case
 from harness.errors import UserError
 from harness.programs.checks.facts import FINISHED_NOTE
-from harness.programs.consensus.checkers import learned_lines as agreement
-from harness.programs.consensus.checkers import validity, votes
+from harness.programs.consensus.checkers import learned_lines, validity, votes
 from harness.programs.consensus.checkers.printed_record import quoted, record_of
+from harness.programs.consensus.checkers.unmatched_patterns import no_match
 from harness.programs.consensus.fault_model import planned_fault_model
 from harness.programs.consensus.planning import with_patience
 from harness.programs.consensus.searches import STRATEGY
@@ -55,7 +55,7 @@ FIRST_VALUE_BUDGETS = 3
 CLIENT_LOG = "clients-0.log"
 MEASURING_SHARE = 0.3
 """After this share of the time limit, no measurement begins."""
-_SAFETY_CHECKS = (agreement.NAME, validity.NAME, votes.NAME)
+_SAFETY_CHECKS = (learned_lines.NAME, validity.NAME, votes.NAME)
 _LOAD_ADVICE = {
     "": "No value was submitted. Unless the program makes its own, define submit(), submit_line() or submit_command().",
     "submit": "submit() must send the value itself. To return a line for the standard input, define submit_line().",
@@ -239,7 +239,7 @@ class _Trial:
                 return
         del self._results[directory]  # it is kept
         raise UserError(
-            f"{named_system(self._plan).name}: {agreement.no_match(calm.record, 'promised')}. Correct the pattern, or "
+            f"{named_system(self._plan).name}: {no_match(calm.record, 'promised')}. Correct the pattern, or "
             f"remove it if the acceptors make no promises\n  The agents' output is in {directory / 'logs'}"
         )
 

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from harness.paxos.checkers import learned_slots as agreement
+from harness.paxos.checkers import learned_slots
 from harness.record.results import Verdict
 from harness.record.rows import Command
 from tests.harness.checkers.conftest import NODES, RunBuilder, X, Y
@@ -29,7 +29,7 @@ def test_any_difference_between_two_values_fails(tmp_path, first, second, kind):
     run = RunBuilder(tmp_path)
     run.on("r1", "chosen", slot=1, value=first)
     run.on("r0", kind, slot=1, value=second)
-    result = agreement.check(run.case())
+    result = learned_slots.check(run.case())
     assert result.verdict is Verdict.FAIL
     (violation,) = result.violations
     assert (violation.rule, violation.slot, violation.agents) == ("agreement/two-values", 1, ("r1", "r0"))
@@ -60,7 +60,7 @@ def test_check_names_the_first_conflict_of_each_slot(tmp_path, first_seed):
                 restarted = name == first_name and incarnation != run.incarnation[name]
                 conflicts.setdefault(slot, ((first_name, name), run.now, restarted))
 
-        result = agreement.check(run.case())
+        result = learned_slots.check(run.case())
         found = {one.slot: (one.agents, one.time_ns, "after a restart" in one.sentence) for one in result.violations}
         assert found == conflicts
         assert result.verdict is (Verdict.FAIL if conflicts else Verdict.PASS)
@@ -77,4 +77,4 @@ def test_one_conflict_in_a_long_log_fails(tmp_path, wrong_slot):
     for slot in range(1, 3001):
         run.on("r0", "chosen", slot=slot, value=X)
         run.on("r2", "chosen", slot=slot, value=Y if slot == wrong_slot else X)
-    assert [violation.slot for violation in agreement.check(run.case()).violations] == [wrong_slot]
+    assert [violation.slot for violation in learned_slots.check(run.case()).violations] == [wrong_slot]

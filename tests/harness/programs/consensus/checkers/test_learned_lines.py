@@ -9,8 +9,9 @@ import pytest
 from msgspec.structs import replace
 
 from harness.checkers.agreement import MAX_SIDES, LearnedValues
-from harness.programs.consensus.checkers import learned_lines as agreement
+from harness.programs.consensus.checkers import learned_lines
 from harness.programs.consensus.checkers.printed_record import record_of
+from harness.programs.consensus.checkers.unmatched_patterns import no_match
 from harness.record.results import Verdict
 from harness.record.rows import FaultEvent
 from tests.harness.programs.consensus.checkers.test_checks import NODES, Record, ns
@@ -47,7 +48,7 @@ def checked(directory, lines, **declared):
     record.declared |= declared
     for line in lines:
         record.log(line.at_s, f"learned {line.instance} {line.value}", (line.node,), line.incarnation)
-    return agreement.check(record.case())
+    return learned_lines.check(record.case())
 
 
 @pytest.mark.parametrize("declared", DECLARATIONS)
@@ -122,7 +123,7 @@ def record(tmp_path):
 
 
 def summary(record):
-    return agreement.check(record.case()).summary
+    return learned_lines.check(record.case()).summary
 
 
 def test_pass_names_only_the_learners_that_lag_and_counts_the_values_without_an_instance(record):
@@ -140,7 +141,7 @@ def test_values_whose_instance_is_unknown_are_not_compared(record):
     record.declared["learned"] = r"learned (?P<value>.*)"
     record.log(1, "learned a", ("n1",), incarnation=2)
     record.log(2, "learned b", ("n2",), incarnation=2)
-    result = agreement.check(record.case())
+    result = learned_lines.check(record.case())
     assert (result.verdict, result.stats["slots"]) == (Verdict.INCONCLUSIVE, 0)
 
 
@@ -164,7 +165,7 @@ def test_each_reason_for_comparing_nothing_gets_its_own_advice(record):
     assert "n1" not in reasons[-1]
     generated = record.case()
     generated.plan = replace(generated.plan, strategy="generated")
-    reasons.append(agreement.check(generated).summary)
+    reasons.append(learned_lines.check(generated).summary)
     assert "lossy_links" in reasons[-1]
     assert len(set(reasons)) == len(reasons)
 
@@ -190,7 +191,7 @@ def test_only_the_hint_for_learned_prefers_the_lines_of_the_declared_learners(re
     record.log(2, "got 1001", ("n2",))
     assert "`got 1001`" in summary(record)
     submit(record, [(0.1, "1001", "ok", None)])
-    hint = agreement.no_match(record_of(record.case()), "submitted")
+    hint = no_match(record_of(record.case()), "submitted")
     assert "`submit the value`" in hint
     assert "1001" not in hint
 

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from harness.checkers.case import Case
-from harness.programs.consensus.checkers import learned_lines as agreement
+from harness.programs.consensus.checkers import learned_lines
 from harness.programs.consensus.checkers.situations import counts
 from harness.record.results import Verdict
 from nemesis.plan import Pace
@@ -30,5 +30,5 @@ def test_of_a_hundred_values(tmp_path, learned, pace, verdict, is_hindered):
         record.decide(6 if number < learned else HEALED_S + 1, number, f"v{number}")
     case = record.case()
     case = Case(case.run, replace(case.plan, pace=pace))
-    assert agreement.check(case).verdict is verdict
+    assert learned_lines.check(case).verdict is verdict
     assert (HINDERED in counts(case)["reached"]) == is_hindered
