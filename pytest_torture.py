@@ -84,6 +84,4 @@ def torture(request: pytest.FixtureRequest) -> Torture:
                 "the `torture` command from the test",
                 pytrace=False,
             )
-    from harness.api.pytest_fixture import Torture
-
     return Torture(request)

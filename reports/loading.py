@@ -187,8 +187,6 @@ def _operations_table(
     history: list[Operation], reads: frozenset[str], started_ns: int, duration_ns: int, warnings: list[str]
 ) -> pd.DataFrame:
     """Pair invocations with completions. ``RunModel.operations`` describes the columns."""
-    import pandas as pd
-
     begun: dict[tuple[int, int], Operation] = {}
     ended: dict[tuple[int, int], Operation] = {}
     for row in history:

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import msgspec
 import numpy as np
 import numpy.typing as npt
+lazy import pandas as pd
 
 from harness.checkers.case import Case
 from harness.checkers.recorded.availability import UNMEASURED, service_level_of
@@ -152,8 +153,6 @@ class RunModel:
     @cached_property
     def due(self) -> pd.DataFrame:
         """The operations and those that never started, ordered by intended_ns. ``series`` is a key of ``SERIES_WORDS``."""
-        import pandas as pd
-
         table = self.operations
         is_served_read = (table["outcome"] == "ok") & table["reads"]
         series = np.where(is_served_read, "read", table["outcome"].to_numpy(object))

@@ -6,6 +6,7 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
+import harness.api.own_packages  # noqa: F401
 from harness.api.listener import Listener
 from harness.api.options import PathLike
 from harness.api.planning import given_plan
@@ -30,6 +31,7 @@ from harness.stored.plans import load_plan
 from nemesis.plan import Plan
 from reports.formats.findings import missing_explanation
 from reports.text.failure import is_explicable, is_traced
+lazy from reports.render import redraw
 
 TRACED_RUN_S = 30.0
 """How long a failed `torture run` may spend on its explanation."""
@@ -69,8 +71,6 @@ def explain_target(target: PathLike, store: Path, listener: Listener) -> tuple[P
 
 
 def _draw_story(run: Path, listener: Listener) -> None:
-    from reports.render import redraw
-
     for warning in redraw(run, "spacetime.png"):
         listener.warning(warning)
 

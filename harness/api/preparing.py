@@ -23,6 +23,7 @@ from harness.systems.validation.likely_dependencies import missing_trust
 from harness.workloads.catalogue import likely_workload
 from harness.workloads.workload import is_specified_class
 from nemesis.plan import Pace, Plan
+lazy from harness.programs.servers.specifications.preflight.check import check_specification
 
 
 class Preparation(NamedTuple):
@@ -89,8 +90,6 @@ def _preflight(plan: Plan, backend: str, store: Path, listener: Listener) -> tup
         tell(hint)
     workload = likely_workload(system_used(plan).workload)
     if workload is not None and is_specified_class(workload):
-        from harness.programs.servers.specifications.preflight.check import check_specification  # few runs need it
-
         listener.busy(f"trying {workload.description.name} with one client")
         check_specification(workload.description, plan, backend, store, tell)
     return tuple(notes)

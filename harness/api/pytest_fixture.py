@@ -27,12 +27,34 @@ from typing import Any, NoReturn
 import pytest
 
 from harness.text.times import instant
+lazy from harness.api.explaining import try_to_explain
+lazy from harness.api.listener import Listener
 lazy from harness.api.options import SystemLike
+lazy from harness.api.retesting import retest
+lazy from harness.api.running import run, simulate
 lazy from harness.campaigns.tally import CampaignResult
+lazy from harness.errors import HarnessFault, UserError, is_users_mistake
+lazy from harness.failures.findings.finding import NEW
 lazy from harness.failures.reproducing.retest import RetestResult
-lazy from harness.record.results import Results, Violation
+lazy from harness.record.results import Results, Violation, times_ns
+lazy from harness.record.store import read_environment
+lazy from harness.runs.checking import render
 lazy from harness.runs.result import RunResult
-lazy from reports.text.failure import Explained, FailureSummary
+lazy from harness.stored.plans import load_plan, no_proof_of_fix
+lazy from reports.pages.sections.operations import operation_text
+lazy from reports.text.explanation import explanation_text
+lazy from reports.text.failure import (
+    Explained,
+    FailureSummary,
+    event_text,
+    explained,
+    fault_note,
+    next_command,
+    statement,
+    summarize_failure,
+    verdict_sentence,
+)
+lazy from reports.wording import printed
 
 PASSES_TO_FORGET = 3
 FAULTS_SHOWN = 6
@@ -99,8 +121,6 @@ class Torture:
 
         The other arguments are those of ``harness.run``. Files are looked for beside the test first.
         """
-        from harness.api.running import run
-
         if options.keys() & {"runs", "time_limit"}:
             _fail("for several plans pass seeds=, or call torture.simulate(…)")
         given = self._arguments(system, dict(options, faults=faults, duration=duration, workload=workload, seed=seed))
@@ -115,10 +135,6 @@ class Torture:
     @_own_reports_package()
     def simulate(self, system: SystemLike = None, **options: Any) -> CampaignResult:
         """Run a campaign in virtual time. The arguments are those of ``harness.simulate``."""
-        from harness.api.running import simulate
-        from harness.failures.findings.finding import NEW
-        from harness.runs.result import RunResult
-
         given = self._arguments(system, {"runs": self._marker_options.get("seeds"), **options})
         key = self._key(given | {"simulated": True})
         time_limit = self._config.getoption("--torture-for")
@@ -140,8 +156,6 @@ class Torture:
     @_own_reports_package()
     def retest(self, *plans: str | Path, system: SystemLike = None, **options: Any) -> RetestResult:
         """Retest shrunk plans, or directories of them. The arguments are those of ``harness.retest``."""
-        from harness.api.retesting import retest
-
         given = self._arguments(system, options)
         del given["seed"], given["duration"]
         beside = self._node.path.parent
@@ -193,10 +207,6 @@ class Torture:
 
     def _run_remembered(self, key: str, given: dict[str, Any], *, explain: bool) -> None:
         """Run the plan that failed last, on its backend, with the system as it is now."""
-        from harness.api.running import run
-        from harness.record.store import read_environment
-        from harness.stored.plans import load_plan, no_proof_of_fix
-
         if self._cache is None:
             return
         remembered = self._cache.get(key, None)
@@ -238,18 +248,12 @@ class Torture:
 
 
 def _explain(run: Path) -> None:
-    from harness.api.explaining import try_to_explain
-    from harness.api.listener import Listener
-    from harness.runs.checking import render
-
     if try_to_explain(run, EXPLAIN_S, Listener()):
         render(run, pictures=False)
 
 
 def _call_or_fail[Result](function: Callable[..., Result], **arguments: Any) -> Result:
     """Call ``function``. A user error or a harness error fails the test with its message and no traceback."""
-    from harness.errors import HarnessFault, UserError, is_users_mistake
-
     try:
         return function(**arguments)
     except Exception as error:
@@ -264,8 +268,6 @@ def _fail(text: str) -> NoReturn:
 
 def failure(results: Results, directory: Path) -> str:
     """The failure message: the verdict, its explanation or else its proof, the faults, and what to run next."""
-    from reports.text.failure import explained, next_command, summarize_failure
-
     cause = explained(results, directory)
     lines = _verdict_lines(results, cause)
     failed = summarize_failure(results)
@@ -285,9 +287,6 @@ def failure(results: Results, directory: Path) -> str:
 
 
 def _verdict_lines(results: Results, cause: Explained | None) -> list[str]:
-    from reports.text.explanation import explanation_text
-    from reports.text.failure import verdict_sentence
-
     verdict = f"{results.verdict}: {VERDICT_PREFIXES[results.verdict]}{verdict_sentence(results)}"
     if cause is None:
         return [verdict]
@@ -298,8 +297,6 @@ def _verdict_lines(results: Results, cause: Explained | None) -> list[str]:
 
 
 def _violation_lines(failed: FailureSummary, started_ns: int, *, with_proof: bool) -> Iterator[str]:
-    from reports.text.failure import statement
-
     yield f"rule     {failed.leading.rule}"
     if with_proof:
         yield from _events(failed.leading)
@@ -311,10 +308,6 @@ def _violation_lines(failed: FailureSummary, started_ns: int, *, with_proof: boo
 
 
 def _events(violation: Violation) -> Iterator[str]:
-    from harness.text.times import instant
-    from reports.text.failure import event_text, fault_note
-    from reports.wording import printed
-
     for number, event in enumerate(violation.events):
         label = "events" if number == 0 else ""
         yield f"{label:9}{instant(event['time_ns']):>9}  {event['node']:4} {printed(event_text(event), 320)}"
@@ -324,9 +317,6 @@ def _events(violation: Violation) -> Iterator[str]:
 
 def _counterexample(violation: Violation, started_ns: int) -> Iterator[str]:
     """Yield a line for each operation that proves the violation."""
-    from harness.record.results import times_ns
-    from reports.pages.sections.operations import operation_text
-
     for number, op in enumerate(violation.operations):
         has_read = op["f"] == "read" and op.get("result") is not None
         value = op["result"] if has_read else op.get("value")

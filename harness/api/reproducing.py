@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
+import harness.api.own_packages  # noqa: F401
 from harness.api.explaining import try_to_explain
 from harness.api.listener import Interrupted, Listener, Work
 from harness.api.lost_output import guarded
@@ -57,6 +58,7 @@ from harness.text.times import planned_span
 from nemesis.plan import Plan, members
 from nemesis.plan.reproducer import Symptom
 from reports.wording import count
+lazy from harness.programs.virtual.inspection import Inspection, inspecting
 
 SHRINK_S = 120.0
 """The default time limit for shrinking real programs on a deterministic backend."""
@@ -129,8 +131,6 @@ def _inspected(
             f"{'--trace' if trace else '--stop-at'} needs the backend virtual, but this replay uses {backend}; add "
             "--backend virtual if the system supports it"
         )
-    from harness.programs.virtual.inspection import Inspection, inspecting
-
     listed = trace if isinstance(trace, str) else ",".join(trace)
     nodes = tuple(listed.split(",")) if listed else ()
     known = [*(name for name, _ in members(plan.cluster)), "clients"]

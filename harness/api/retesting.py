@@ -11,6 +11,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
+import harness.api.own_packages  # noqa: F401
 from harness.api.listener import Interrupted, Listener
 from harness.api.lost_output import guarded
 from harness.api.options import PathLike, SystemLike, check_positive

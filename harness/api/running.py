@@ -8,6 +8,7 @@ from typing import Any, Unpack, overload
 
 from msgspec.structs import replace
 
+import harness.api.own_packages  # noqa: F401
 from harness.api.continuing import Start, starting_point
 from harness.api.listener import Interrupted, Listener, Work
 from harness.api.lost_output import guarded

@@ -4,6 +4,7 @@ from pathlib import Path
 from typing import Any
 
 import click
+lazy import msgspec
 
 from harness.commands.help import Command
 from harness.commands.options import (
@@ -19,7 +20,16 @@ from harness.commands.progress import Terminal
 from harness.commands.wrapping import wrapped
 from harness.errors import UserError
 from reports.wording import count, shown
-lazy from harness.regression.bisecting.bisection import BisectResult, Target
+lazy from harness.paxos.gate import bisecting as paxos
+lazy from harness.record.results import SHRUNK_PLAN
+lazy from harness.regression.bisecting import systems
+lazy from harness.regression.bisecting.bisection import BisectResult, Target, bisect
+lazy from harness.runs.plan_file import plan_path, written_plan, written_system
+lazy from harness.runs.system_plan import PlanOptions
+lazy from harness.stored.plans import migrate
+lazy from harness.systems.loading.find import DEFAULT_SYSTEM
+lazy from nemesis.plan import SystemUsed
+lazy from nemesis.plan.reproducer import Reproducer
 
 MAX_SUSPECTS = 20
 SECTIONS = {
@@ -63,8 +73,6 @@ def command(good: str, bad: str, odds: int, restart: bool, store: Path, as_json:
     Commits are built in a private directory, so your working tree stays as it is. After an interrupt, the same command
     resumes. Exit code 0: a commit was named. 3: BAD is not bad, GOOD is not good, or skipped commits hide the answer.
     """
-    from harness.regression.bisecting.bisection import bisect
-
     if (options["plan"] is None) == (options["metric"] is None):
         raise click.UsageError("say what to look for, with either --plan or --metric")
     target = _finding(good, bad, options) if options["plan"] else _slowdown(good, bad, options)
@@ -78,16 +86,6 @@ def command(good: str, bad: str, odds: int, restart: bool, store: Path, as_json:
 
 
 def _finding(good: str, bad: str, options: dict[str, Any]) -> Target:
-    import msgspec
-
-    from harness.paxos.gate import bisecting as paxos
-    from harness.regression.bisecting import systems
-    from harness.runs.plan_file import plan_path, written_plan, written_system
-    from harness.runs.system_plan import PlanOptions
-    from harness.stored.plans import migrate
-    from nemesis.plan import SystemUsed
-    from nemesis.plan.reproducer import Reproducer
-
     file = _plan_file(options["plan"])
     written = written_plan(file)
     if not written:
@@ -110,10 +108,6 @@ def _finding(good: str, bad: str, options: dict[str, Any]) -> Target:
 
 
 def _slowdown(good: str, bad: str, options: dict[str, Any]) -> Target:
-    from harness.paxos.gate import bisecting as paxos
-    from harness.regression.bisecting import systems
-    from harness.runs.system_plan import PlanOptions
-
     if _is_built_in(options):
         return paxos.slowdown_target(options["metric"], options["build"], options["jobs"])
     asked = PlanOptions(options["system"], options["settings"], options["workload"], nodes=options["nodes"])
@@ -122,8 +116,6 @@ def _slowdown(good: str, bad: str, options: dict[str, Any]) -> Target:
 
 
 def _is_built_in(options: dict[str, Any]) -> bool:
-    from harness.systems.loading.find import DEFAULT_SYSTEM
-
     if options["system"] not in (None, DEFAULT_SYSTEM):
         return False
     if refused := given_flags("settings", "workload", "nodes"):
@@ -132,8 +124,6 @@ def _is_built_in(options: dict[str, Any]) -> bool:
 
 
 def _plan_file(path: Path) -> Path:
-    from harness.record.results import SHRUNK_PLAN
-
     candidates = (path, path / SHRUNK_PLAN, path / "plan.json")
     file = next((candidate for candidate in candidates if candidate.is_file()), None)
     if file is None:

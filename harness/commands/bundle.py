@@ -10,6 +10,7 @@ from harness.commands.control_characters import one_line
 from harness.commands.help import Command
 from harness.commands.options import PATH, json_option, trust_option
 from harness.commands.output import emit_result
+lazy from harness.api.bundling import bundle
 
 EXAMPLES = {
     "Pack a failure for a bug report.": "torture bundle store/campaign/latest/failure-crash-panic-7",
@@ -29,8 +30,6 @@ def command(
 ) -> int:
     """Write one file that another person can replay or retest. It holds the plan and the shrunk plan of a run (default:
     store/latest), the system file, the files that the run opened, versions and a description. Secrets are left out."""
-    from harness.api.bundling import bundle
-
     written = bundle(run, out=out, image=image, add=add, trial=not no_trial, trust=trust)
     if as_json:
         return emit_result(0, msgspec.to_builtins(written), verdict=None)

@@ -19,14 +19,25 @@ from harness.errors import UserError
 from harness.host.trust import reading
 from harness.record.results import EXIT_CODES, CheckResult
 from harness.systems.own_code.own_files import errors_of, is_own_file
+lazy from harness.api.checking import refuse_history_options
+lazy from harness.checkers.linearizability.history import freeze, show_value
+lazy from harness.checkers.linearizability.models import MODELS
+lazy from harness.commands.run_output import print_verdict, summary
+lazy from harness.foreign.histories.export import export_run
+lazy from harness.foreign.histories.fields import parse_pairs
+lazy from harness.foreign.histories.files import check_file
+lazy from harness.foreign.histories.interpretation import parse_init
+lazy from harness.foreign.histories.limits import MAX_UNPACKED_BYTES, MB
+lazy from harness.foreign.histories.source import is_history_folder
+lazy from harness.record.rows import client_name
+lazy from harness.record.store import find_run
+lazy from harness.runs.checking import check_stored_run, render
 
 MAX_LINE = 2000
 """Longer lines of an explanation are cut; ``--json`` has them in full."""
 
 
 def _models() -> list[str]:
-    from harness.checkers.linearizability.models import MODELS
-
     return ["auto", *MODELS]
 
 
@@ -115,8 +126,6 @@ def command(path: Path, as_json: bool, export: Path | None, trust: bool, **optio
     A history can be Jepsen's history.edn, log or store folder, JSON, CSV, or a report of etcd's robustness tests, and
     may be compressed. Use - for standard input. See docs/reference/histories.md.
     """
-    from harness.foreign.histories.source import is_history_folder
-
     stream = str(path) == "-" or path.is_fifo()
     if stream or (path.is_file() and path.name != "plan.json") or is_history_folder(path):
         if export is not None:
@@ -131,12 +140,6 @@ def command(path: Path, as_json: bool, export: Path | None, trust: bool, **optio
 
 
 def _check_stored_run(path: Path, as_json: bool, export: Path | None, options: dict[str, Any]) -> int:
-    from harness.api.checking import refuse_history_options
-    from harness.commands.run_output import print_verdict, summary
-    from harness.foreign.histories.export import export_run
-    from harness.record.store import find_run
-    from harness.runs.checking import check_stored_run, render
-
     directory = find_run(path)
     refuse_history_options(given_flags(*(name for name, value in options.items() if value != "auto")))
     if export is not None:
@@ -153,8 +156,6 @@ def _check_stored_run(path: Path, as_json: bool, export: Path | None, options: d
 
 def _check_stream(path: Path, as_json: bool, options: dict[str, Any]) -> int:
     """Check a history from a pipe. It must be read twice, so it is copied to a temporary file first."""
-    from harness.foreign.histories.limits import MAX_UNPACKED_BYTES, MB
-
     if str(path) == "-" and sys.stdin is None:
         raise UserError("the standard input is closed; name a file, or pipe a history into it")
     with tempfile.TemporaryDirectory(prefix="torture-") as directory:
@@ -170,10 +171,6 @@ def _check_stream(path: Path, as_json: bool, options: dict[str, Any]) -> int:
 
 def _check_file(path: Path, as_json: bool, options: dict[str, Any], name: str = "") -> int:
     """Check a history file and return the exit code. ``name``, if given, replaces the path in error messages."""
-    from harness.foreign.histories.fields import parse_pairs
-    from harness.foreign.histories.files import check_file
-    from harness.foreign.histories.interpretation import parse_init
-
     options = dict(options)
     if options["steps"] is None:
         del options["steps"]  # use the checker's default
@@ -232,9 +229,6 @@ def _details(result: CheckResult) -> Iterator[str]:
 
 def _operation(operation: dict[str, Any]) -> str:
     """Describe an operation in one line: its index, client, request, result and times."""
-    from harness.checkers.linearizability.history import freeze, show_value
-    from harness.record.rows import client_name
-
     key = "" if operation["key"] is None else f" {operation['key']}"
     value = operation["value"]
     argument = "" if value is None else f" {show_value(freeze(value))}"
@@ -244,8 +238,6 @@ def _operation(operation: dict[str, Any]) -> str:
 
 def _answer(operation: dict[str, Any]) -> str:
     """An operation's result and times, such as "-> 3, from 10 to 12"."""
-    from harness.checkers.linearizability.history import freeze, show_value
-
     if operation["ret"] is None:
         return f"no answer, called at {operation['call']}"
     function = operation["f"]

@@ -11,6 +11,7 @@ import sys
 import threading
 from collections.abc import Iterator
 from typing import Any
+lazy import traceback
 
 import click
 
@@ -19,6 +20,8 @@ from harness.commands.display import DISPLAY, can_redraw
 from harness.commands.progress_views import BusyView
 from harness.errors import BuildChanged, HarnessFault, UserError, is_users_mistake
 from harness.runs.workers.dropped_interrupts import raising_dropped_interrupts
+lazy from harness.commands.output import emit_result
+lazy from nemesis.suggest import did_you_mean
 
 EXIT_USAGE = 2
 EXIT_HARNESS_ERROR = 70
@@ -106,8 +109,6 @@ class LazyGroup(click.Group):
         try:
             return super().resolve_command(ctx, args)
         except click.UsageError as error:
-            from nemesis.suggest import did_you_mean
-
             raise click.UsageError(error.message + did_you_mean(args[0], COMMANDS), ctx) from error
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
@@ -166,8 +167,6 @@ def run_and_exit(command: click.Command, name: str, args: list[str] | None = Non
         try:
             _print_error(error, code)
             if "--json" in arguments:
-                from harness.commands.output import emit_result
-
                 verdict = "ERROR" if code == EXIT_HARNESS_ERROR else None
                 emit_result(code, verdict=verdict, error=error_message(error))
             if sys.stdout is not None:
@@ -252,8 +251,6 @@ def _print_error(error: BaseException, code: int) -> None:
     elif isinstance(error, HarnessFault | MemoryError):
         click.echo(f"torture: internal error: {error_message(error)}", err=True)
     else:
-        import traceback
-
         traceback.print_exception(error)
         click.echo("torture: internal error (see above); please report it with the command line and the plan", err=True)
 

@@ -9,6 +9,10 @@ from harness.commands.help import Command
 from harness.commands.options import DIRECTORY, FILE, Duration, comparisons_option, jobs_option, json_option
 from harness.commands.output import emit_result
 from harness.commands.progress import Terminal
+lazy from harness.commands.gate_output import claim_reports, finish
+lazy from harness.devtools.calibration import calibrate_wall, table
+lazy from harness.devtools.compare import compare_recorded, compare_revisions, recorded, repeated_runs
+lazy from harness.regression.gate import PLANS
 
 SECTIONS = {
     "Virtual time": "--virtual --plans --salts --jobs",
@@ -74,11 +78,6 @@ def command(
     directories of runs. With a single run on each side, the result is inconclusive. The exit codes are those of
     `torture gate`.
     """
-    from harness.commands.gate_output import claim_reports, finish
-    from harness.devtools.calibration import calibrate_wall, table
-    from harness.devtools.compare import compare_recorded, compare_revisions, recorded, repeated_runs
-    from harness.regression.gate import PLANS
-
     progress = Terminal(quiet=as_json).step
     duration_ns = options.pop("duration")
     if runs is not None:

@@ -20,6 +20,7 @@ from collections.abc import Callable, Iterator
 from types import FrameType
 from typing import Protocol, TextIO
 
+lazy import psutil
 lazy from rich.console import Console, RenderableType
 
 from harness.commands.control_characters import one_line
@@ -59,8 +60,6 @@ def _is_in_background() -> bool:
 
 def _is_awaited() -> bool:
     """Whether the terminal belongs to an ancestor that shows no prompt. A shell's line editor leaves canonical mode."""
-    import psutil
-
     terminal = sys.stderr.fileno()
     try:
         local_modes = termios.tcgetattr(terminal)[3]
@@ -194,8 +193,6 @@ class Display:
 
     def _rendered(self, view: View, width: int) -> list[str]:
         if self._console is None:
-            from rich.console import Console
-
             plain = bool(os.environ.get("NO_COLOR"))
             self._console = Console(file=sys.stderr, force_terminal=True, color_system=None if plain else "standard")
         self._console.size = (width, 1000)

@@ -9,6 +9,14 @@ from harness.commands.help import Command
 from harness.commands.options import PATH, Duration, json_option
 from harness.commands.output import emit_result, print_warnings
 from harness.errors import UserError
+lazy from harness.checkers.agreed_log import brief
+lazy from harness.checkers.model import shown
+lazy from harness.record.log_format import LONGEST_LINE
+lazy from harness.record.merged import load_began_ns, merged
+lazy from harness.record.results import read_results
+lazy from harness.record.rows import RecordedRun
+lazy from harness.record.store import find_run
+lazy from reports.wording import shown as printable
 
 EXAMPLES = {
     "Show half a second of one node, and the faults.": "torture events --since 1.5s --until 2s --who n1,faults",
@@ -24,15 +32,6 @@ EXAMPLES = {
 @json_option
 def command(run: Path, since: int | None, until: int | None, who: str | None, slot: int | None, as_json: bool) -> int:
     """Print the operations, faults and log lines of a run (default: store/latest), ordered by time."""
-    from harness.checkers.agreed_log import brief
-    from harness.checkers.model import shown
-    from harness.record.log_format import LONGEST_LINE
-    from harness.record.merged import load_began_ns, merged
-    from harness.record.results import read_results
-    from harness.record.rows import RecordedRun
-    from harness.record.store import find_run
-    from reports.wording import shown as printable
-
     directory = find_run(run)
     record = RecordedRun(directory)
     events = merged(record, shown, brief)

@@ -9,6 +9,8 @@ from harness.commands.options import PATH, json_option, store_option
 from harness.commands.output import emit_result
 from harness.commands.progress import Terminal
 from harness.commands.renewal import renew_summary
+lazy from harness.api.explaining import explain_target
+lazy from harness.commands.run_output import print_explanation
 
 EXIT_NOT_OBSERVED = 3
 
@@ -28,9 +30,6 @@ def command(path: Path, store: Path, as_json: bool) -> int:
     It walks back from the violation through messages, files and faults, and usually needs 10 to 20 lines. If the run has
     been shrunk, the shrunk run is explained. Exit code 0: the replay was exact; 3: it was not, and a note says why.
     """
-    from harness.api.explaining import explain_target
-    from harness.commands.run_output import print_explanation
-
     with Terminal(quiet=as_json) as terminal:
         run, explanation = explain_target(path, store, terminal)
         for warning in renew_summary(run):

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 import click
 import msgspec
+lazy from msgspec.structs import replace
 
 from harness.commands.help import Command
 from harness.commands.options import (
@@ -27,8 +28,25 @@ from harness.commands.output import emit_result, print_styled, print_warnings
 from harness.commands.progress import Counter, Terminal
 from harness.errors import UserError, writing_to
 from harness.record.results import EXIT_INTERRUPTED
-lazy from harness.regression.repository import Commit
-lazy from harness.runs.system_plan import PlanOptions
+lazy from harness.commands import gate_system
+lazy from harness.commands.gate_output import claim_gate_folder, finish_gate
+lazy from harness.commands.gate_system import known_file, with_costs_and_search
+lazy from harness.devtools.calibration import calibrate_virtual, table
+lazy from harness.paxos.gate.judge import Options, judge
+lazy from harness.paxos.gate.sources import project_root
+lazy from harness.paxos.planning import plant_of
+lazy from harness.record.own_commit import PACKAGE_ROOT
+lazy from harness.regression import gate
+lazy from harness.regression.acceptance import SYNTAX, parse
+lazy from harness.regression.change import find_change
+lazy from harness.regression.preconditions import refuse_store_among_sources, without_base
+lazy from harness.regression.repository import Commit, Repository
+lazy from harness.regression.system.judge import measure_for_baseline
+lazy from harness.regression.system.tally import Violated
+lazy from harness.regression.system_plans import DURATION_NS, default_files, write_system_plans
+lazy from harness.runs.system_plan import PlanOptions, base_plan, run_name, system_used
+lazy from harness.systems.loading.find import DEFAULT_SYSTEM
+lazy from reports.wording import count
 
 BUDGET_S = 170.0
 """Without --budget, this sizes the search and the tests. The costs take the time that they need."""
@@ -147,8 +165,6 @@ class BaselineFiles(NamedTuple):
 
 
 def _check_accepted(lines: tuple[str, ...]) -> None:
-    from harness.regression.acceptance import SYNTAX, parse
-
     for line in lines:
         if parse(line) is None:
             raise click.UsageError(
@@ -167,13 +183,6 @@ def _refuse_with_baseline(for_baseline: list[str], *, searches: bool) -> None:
 
 
 def _judge_change(options: dict[str, Any], jobs: int, store: Path, as_json: bool) -> int:
-    from msgspec.structs import replace
-
-    from harness.commands.gate_output import claim_gate_folder, finish_gate
-    from harness.paxos.gate.judge import Options, judge
-    from harness.paxos.gate.sources import project_root
-    from harness.systems.loading.find import DEFAULT_SYSTEM
-
     claim_gate_folder(store)
     budget_s = options["budget"] / 1e9 if options["budget"] else BUDGET_S
     request = Options(store, budget_s, jobs, options["base"], options["head"], options["accept"], options["seed"])
@@ -188,13 +197,6 @@ def _judge_change(options: dict[str, Any], jobs: int, store: Path, as_json: bool
 
 
 def _judge_system_change(asked: PlanOptions, options: dict[str, Any], jobs: int, store: Path, as_json: bool) -> int:
-    from harness.commands import gate_system
-    from harness.commands.gate_output import finish_gate
-    from harness.regression.change import find_change
-    from harness.regression.preconditions import refuse_store_among_sources, without_base
-    from harness.regression.repository import Repository
-    from harness.runs.system_plan import run_name, system_used
-
     if repository := Repository.around(Path.cwd()):
         refuse_store_among_sources(repository, store, options["head"])
         change = find_change(repository, lambda _: True, options["base"], options["head"])
@@ -206,11 +208,6 @@ def _judge_system_change(asked: PlanOptions, options: dict[str, Any], jobs: int,
 def _compare_with_baseline(
     files: BaselineFiles, asked: PlanOptions | None, options: dict[str, Any], jobs: int, store: Path, as_json: bool
 ) -> int:
-    from harness.commands.gate_output import claim_gate_folder, finish_gate
-    from harness.commands.gate_system import known_file, with_costs_and_search
-    from harness.paxos.planning import plant_of
-    from harness.regression import gate
-
     claim_gate_folder(store)
     mutant = options["mutant"]
     progress = Counter("runs", quiet=as_json).show
@@ -232,9 +229,6 @@ def _compare_with_baseline(
 
 def _measured_commit(asked: PlanOptions | None) -> Commit | None:
     """The commit of the built-in Paxos, or for a user's system that of the working directory."""
-    from harness.record.own_commit import PACKAGE_ROOT
-    from harness.regression.repository import Repository
-
     repository = Repository.around(PACKAGE_ROOT if asked is None else Path.cwd())
     if repository is None or (asked is None and repository.top != PACKAGE_ROOT):
         return None
@@ -243,11 +237,6 @@ def _measured_commit(asked: PlanOptions | None) -> Commit | None:
 
 def _system_and_files(options: dict[str, Any]) -> tuple[PlanOptions | None, Path, Path]:
     """Returns the system to measure (None for the built-in Paxos), the plans file and the baseline file."""
-    from harness.regression import gate
-    from harness.regression.system_plans import default_files
-    from harness.runs.system_plan import PlanOptions, system_used
-    from harness.systems.loading.find import DEFAULT_SYSTEM
-
     own = options["system"] not in (None, DEFAULT_SYSTEM)
     if not own:
         if misplaced := given_flags("settings", "workload", "nodes", "duration", "build", "known"):
@@ -267,9 +256,6 @@ def _prepare_plans(
     asked: PlanOptions, path: Path, duration_ns: int | None, *, draw: bool, write_baseline: bool
 ) -> None:
     """Generate a system's plans if that was requested, or if its first baseline is being written."""
-    from harness.regression.system_plans import DURATION_NS, write_system_plans
-    from harness.runs.system_plan import base_plan
-
     if draw or (write_baseline and not path.exists()):
         plan = base_plan(asked)
         with writing_to(path, "--plans"):
@@ -283,8 +269,6 @@ def _prepare_plans(
 
 
 def _generate_plans(path: Path, asked: PlanOptions | None, as_json: bool) -> int:
-    from harness.regression import gate
-
     if asked is None:  # `_prepare_plans` has written those of a user's system
         with writing_to(path, "--plans"):
             print_warnings(gate.write_plans(gate.generate_plans(), path))
@@ -298,13 +282,6 @@ def _generate_plans(path: Path, asked: PlanOptions | None, as_json: bool) -> int
 def _write_baseline(
     files: BaselineFiles, asked: PlanOptions | None, options: dict[str, Any], jobs: int, store: Path, as_json: bool
 ) -> int:
-    from harness.commands.gate_system import known_file
-    from harness.paxos.planning import plant_of
-    from harness.regression import gate
-    from harness.regression.system.judge import measure_for_baseline
-    from harness.regression.system.tally import Violated
-    from reports.wording import count
-
     plans_path, path = files
     gate.claim_baseline(path)
     salts = options["salts"] or gate.SALTS
@@ -343,9 +320,6 @@ def _write_baseline(
 
 
 def _calibrate(plans_path: Path, comparisons: int, jobs: int, as_json: bool) -> int:
-    from harness.devtools.calibration import calibrate_virtual, table
-    from harness.regression import gate
-
     progress = Counter("runs", quiet=as_json).show
     calibration = calibrate_virtual(gate.read_plans(plans_path), comparisons=comparisons, jobs=jobs, progress=progress)
     exit_code = EXIT_INTERRUPTED if calibration.interrupted else 0

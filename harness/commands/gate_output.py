@@ -11,6 +11,12 @@ from harness.errors import UserError, writing_to
 from harness.host.ownership import adopt_outputs, claim_marked, claim_outputs, containing, has_mark, write_output
 from harness.regression.repository import Commit
 from harness.regression.result import GateResult
+lazy from harness.record.store import ensure_writable
+lazy from harness.regression import history
+lazy from harness.regression.page import write_gate_page
+lazy from harness.regression.plot import compare_png
+lazy from harness.regression.text import junit_xml, lines, markdown
+lazy from harness.runs.checking import index_store
 
 REPORTS = ("gate.json", "summary.md", "junit.xml", "compare.png")
 _RESULT_MARK = containing(b'"comparisons"', b'"base"', b'"head"')
@@ -26,9 +32,6 @@ def claim_reports(directory: Path, option: str) -> None:
 
 def claim_gate_folder(store: Path) -> None:
     """Like ``claim_reports``, for all that ``finish_gate`` writes."""
-    from harness.record.store import ensure_writable
-    from harness.regression import history
-
     directory = store / "gate"
     ensure_writable(directory)
     claim_reports(directory, "--store")
@@ -45,10 +48,6 @@ def finish_gate(result: GateResult, store: Path, series: str, as_json: bool, com
 
     Results with the same ``series`` measure the same thing. ``commit`` is for a result that has no ``change``.
     """
-    from harness.regression import history
-    from harness.regression.page import write_gate_page
-    from harness.runs.checking import index_store
-
     directory = store / "gate"
     warnings = _write_or_warn(result, directory, "--store")
     page: Path | None = None
@@ -74,8 +73,6 @@ def _write_or_warn(result: GateResult, directory: Path, option: str) -> list[str
 
 
 def _print(result: GateResult, directory: Path, warnings: list[str], as_json: bool, page: Path | None = None) -> int:
-    from harness.regression.text import lines
-
     if as_json:
         fields = {"verdict": result.verdict, "sentence": result.sentence, "reports": str(directory)}
         return emit_result(result.exit_code, result, **fields, warnings=warnings, page=str(page) if page else None)
@@ -93,9 +90,6 @@ def write(result: GateResult, directory: Path, option: str = "--store") -> list[
 
     Returns a warning for each report that could not be written.
     """
-    from harness.regression.plot import compare_png
-    from harness.regression.text import junit_xml, markdown
-
     with writing_to(directory, option):
         directory.mkdir(parents=True, exist_ok=True)
         fields = msgspec.to_builtins(result) | {"verdict": result.verdict, "sentence": result.sentence}

@@ -149,8 +149,6 @@ def _translate(
         if profile or env_file or once or node:
             raise UserError("--profile, --env-file, --once and --node describe a Compose file; add --compose FILE")
         return None
-    from harness.programs.servers.containers.from_compose.system_file import Compose
-
     for file in env_file:
         if not file.is_file():
             raise UserError(f"--env-file {file}: no such file")

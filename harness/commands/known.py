@@ -10,6 +10,8 @@ from harness.commands.output import MAX_SENTENCE, emit_result, print_warnings
 from harness.commands.progress import Terminal
 from harness.commands.wrapping import wrapped
 from reports.wording import count, shown
+lazy from harness.api.retesting import add_known
+lazy from harness.failures.findings.known import broad_entry_warnings, read_known
 
 NEEDS = {"RUN|PLAN": "--name --note --trust"}
 EXAMPLES = {
@@ -30,9 +32,6 @@ def command(file: Path, paths: tuple[Path, ...], name: str | None, note: str, tr
 
     Name a finding by its run directory or its shrunk plan. A run that has not been shrunk yet is shrunk first.
     """
-    from harness.api.retesting import add_known
-    from harness.failures.findings.known import broad_entry_warnings, read_known
-
     with Terminal(quiet=as_json) as terminal:
         for path in paths:
             add_known(file, path, name=name, note=note, listener=terminal, trust=trust)

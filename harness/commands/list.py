@@ -9,9 +9,25 @@ import click
 from harness.commands.help import Command
 from harness.commands.options import Name, given_flags, json_option, store_option
 from harness.commands.output import emit_result
-lazy from harness.systems.system import System
-lazy from nemesis.faults import ParameterSpec
-lazy from nemesis.plan import Plan
+lazy from harness.backends.registry import BACKENDS, backends_for
+lazy from harness.checkers.linearizability.models import MODELS
+lazy from harness.checkers.recorded import evidence
+lazy from harness.checkers.registry import BLACK_BOX_CHECKS
+lazy from harness.host.time_limit import loading
+lazy from harness.paxos.checkers.registry import CHECKERS
+lazy from harness.paxos.oracles.situations import SITUATIONS
+lazy from harness.runs.system_plan import PlanOptions, base_plan
+lazy from harness.system_kind import kind_for
+lazy from harness.systems.loading.find import BUNDLED, DEFAULT_SYSTEM, load
+lazy from harness.systems.settings import described
+lazy from harness.systems.system import System, offers
+lazy from harness.workloads.catalogue import WORKLOADS
+lazy from nemesis.faults import KINDS, TARGETS, ParameterSpec
+lazy from nemesis.plan import DEFAULT_MIX, Plan, SystemUsed
+lazy from nemesis.strategies import STRATEGIES
+lazy from nemesis.strategies.catalogue import FOR_ANY_SYSTEM
+lazy from paxos_impl.mutants.registry import all_mutants
+lazy from reports.listing import entries
 
 WHAT = (
     "runs",
@@ -90,8 +106,6 @@ def command(what: str, system: str | None, store: Path, as_json: bool) -> int:
 
 def _print_strategies(rows: list[dict[str, Any]]) -> None:
     """Group them by use."""
-    from nemesis.strategies.catalogue import FOR_ANY_SYSTEM
-
     generic = []
     standalone = []
     weighted = []
@@ -126,8 +140,6 @@ def _print_table(rows: list[dict[str, Any]]) -> None:
 
 
 def _runs(store: Path) -> list[dict[str, Any]]:
-    from reports.listing import entries
-
     return [
         {"run": str(entry.directory), "verdict": entry.verdict if entry.brief else None, "sentence": entry.sentence}
         for entry in entries(store)
@@ -135,19 +147,11 @@ def _runs(store: Path) -> list[dict[str, Any]]:
 
 
 def _plan_of(system: str) -> Plan:
-    from harness.host.time_limit import loading
-    from harness.runs.system_plan import PlanOptions, base_plan
-    from harness.systems.loading.find import DEFAULT_SYSTEM
-    from nemesis.plan import Plan
-
     with loading(system):
         return Plan() if system == DEFAULT_SYSTEM else base_plan(PlanOptions(system))
 
 
 def _strategies(system: str | None) -> list[dict[str, Any]]:
-    from harness.system_kind import kind_for
-    from nemesis.strategies import STRATEGIES
-
     names = list(STRATEGIES)
     if system is not None:
         plan = _plan_of(system)
@@ -157,15 +161,11 @@ def _strategies(system: str | None) -> list[dict[str, Any]]:
 
 
 def _backends(system: str | None) -> list[dict[str, Any]]:
-    from harness.backends.registry import BACKENDS, backends_for
-
     entries = BACKENDS.values() if system is None else backends_for(_plan_of(system))
     return [{"backend": entry.name, "deterministic": entry.deterministic, "about": entry.about} for entry in entries]
 
 
 def _mutants() -> list[dict[str, Any]]:
-    from paxos_impl.mutants.registry import all_mutants
-
     return [
         {
             "id": bug.id,
@@ -179,8 +179,6 @@ def _mutants() -> list[dict[str, Any]]:
 
 
 def _faults() -> list[dict[str, Any]]:
-    from nemesis.faults import KINDS
-
     return [
         {"kind": kind.name, "device": kind.device, "parameters": ", ".join(kind.params) or "-", "about": kind.about}
         for kind in KINDS.values()
@@ -188,8 +186,6 @@ def _faults() -> list[dict[str, Any]]:
 
 
 def _targets() -> list[dict[str, Any]]:
-    from nemesis.faults import TARGETS
-
     return [{"target": name, "about": about} for name, about in TARGETS.items()]
 
 
@@ -204,8 +200,6 @@ class FaultParameter(NamedTuple):
 
 def parameters() -> Iterator[FaultParameter]:
     """Yield every fault parameter, in the order in which the fault kinds are registered."""
-    from nemesis.faults import KINDS
-
     kinds_of: dict[tuple[str, ParameterSpec], list[str]] = {}
     for kind in KINDS.values():
         for name, spec in kind.params.items():
@@ -223,10 +217,6 @@ def _describe_parameter(param: FaultParameter) -> str:
 
 
 def _checks() -> list[dict[str, Any]]:
-    from harness.checkers.recorded import evidence
-    from harness.checkers.registry import BLACK_BOX_CHECKS
-    from harness.paxos.checkers.registry import CHECKERS
-
     systems = {(name, about): "multi-paxos" for name, about, _ in CHECKERS}
     for name, about, _ in BLACK_BOX_CHECKS:
         systems[name, about] = "all" if (name, about) in systems else "others"
@@ -235,14 +225,10 @@ def _checks() -> list[dict[str, Any]]:
 
 
 def _situations() -> list[dict[str, Any]]:
-    from harness.paxos.oracles.situations import SITUATIONS
-
     return [{"situation": name, "about": about} for name, about in SITUATIONS.items()]
 
 
 def _workloads() -> list[dict[str, Any]]:
-    from harness.workloads.catalogue import WORKLOADS
-
     return [
         {"workload": name, "model": workload.model, "needs": ", ".join(workload.needs), "about": workload.about}
         for name, workload in WORKLOADS.items()
@@ -250,15 +236,10 @@ def _workloads() -> list[dict[str, Any]]:
 
 
 def _models() -> list[dict[str, Any]]:
-    from harness.checkers.linearizability.models import MODELS
-
     return [{"model": name, "about": model.about} for name, model in MODELS.items()]
 
 
 def _systems() -> list[dict[str, Any]]:
-    from harness.systems.loading.find import BUNDLED, DEFAULT_SYSTEM, load
-    from nemesis.plan import DEFAULT_MIX, SystemUsed
-
     more = {"txn", "transfer", "balances", "add", "members", "increment", "count", "generate", "enqueue", "dequeue"}
     paxos = {
         "system": DEFAULT_SYSTEM,
@@ -271,8 +252,5 @@ def _systems() -> list[dict[str, Any]]:
 
 
 def _describe_system(system: System) -> dict[str, str]:
-    from harness.systems.settings import described
-    from harness.systems.system import offers
-
     settings = "  ".join(f"{name}={described(values)}" for name, values in system.settings.items())
     return {"offers": ", ".join(offers(system)), "settings": settings, "about": system.about}

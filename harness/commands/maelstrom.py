@@ -20,6 +20,7 @@ from harness.foreign.maelstrom.command_line import ProgramError, maelstrom_words
 from harness.foreign.maelstrom.setting import LATENCIES
 from harness.foreign.maelstrom.topology import TOPOLOGIES
 from nemesis.plan.validation import MAX_NODES
+lazy from harness.foreign.maelstrom.like_maelstrom import BAD_ARGUMENTS, CRASHED
 
 WORKLOADS = (
     *("echo", "unique-ids", "broadcast", "g-set", "g-counter", "pn-counter", "lin-kv", "kafka"),
@@ -115,8 +116,6 @@ def maelstrom_codes(ctx: click.Context, asked: bool, running: bool = False) -> I
     try:
         yield
     except (UserError, click.UsageError) as error:
-        from harness.foreign.maelstrom.like_maelstrom import BAD_ARGUMENTS, CRASHED
-
         if not asked:
             raise
         click.echo(f"Error: {error.format_message() if isinstance(error, click.UsageError) else error}", err=True)

@@ -13,6 +13,9 @@ from nemesis.draws import choice, stream
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import SECOND, SHORT_BACKLOG, Cluster, Plan, SystemUsed, Workload, validate
 from nemesis.suggest import did_you_mean
+lazy from harness.systems.bundled.maelstrom import WORKLOADS, Maelstrom
+lazy from harness.workloads.catalogue import find_workload
+lazy from nemesis.strategies.torture import TIMING
 
 LEVELS = ("read-uncommitted", "read-committed", "snapshot-isolation", "serializable", "strict-serializable")
 FAULTS = ("partition", "kill", "pause", "drop", "duplicate", "reorder", "delay", "throttle", "stutter", "hog")
@@ -36,9 +39,6 @@ SETTINGS = {"key_count": "keys", "max_txn_length": "steps", "max_writes_per_key"
 
 def maelstrom_plan(options: dict[str, Any], note: Callable[[str], None]) -> Plan:
     """The plan for the options. ``note`` reports options that have no effect. Raises UserError."""
-    from harness.systems.bundled.maelstrom import WORKLOADS, Maelstrom
-    from nemesis.strategies.torture import TIMING
-
     listed = [*options.get("nodes", ()), *options.get("node", ())]
     names = tuple(node_names(options["node_count"], listed, options.get("nodes_file"), note))
     workload = options["workload"]
@@ -93,8 +93,6 @@ def _logged_messages(*, sent: bool, received: bool) -> str:
 
 def _settle_s(workload: str, faulted: bool) -> float:
     """How long clients may wait for an answer when the load is over."""
-    from harness.systems.bundled.maelstrom import Maelstrom
-
     if faulted:
         return Maelstrom.recovery_s
     return LOCAL_SETTLE_S if workload in LOCAL_WORKLOADS else Maelstrom.recovery_s / 2
@@ -102,8 +100,6 @@ def _settle_s(workload: str, faulted: bool) -> float:
 
 def _workload_spec(name: str, options: dict[str, Any], note: Callable[[str], None]) -> str:
     """The built-in workload with its settings, such as ``append@serializable,keys=20``."""
-    from harness.workloads.catalogue import find_workload
-
     words = []
     if options["consistency_models"]:
         if options["workload"].startswith("txn-"):

@@ -20,6 +20,14 @@ from harness.record.results import EXIT_CODES, Results, Verdict
 from harness.record.rows import RecordedRun
 from harness.runs.progress import Status
 from nemesis.plan import Plan, members
+lazy from harness.checkers.case import Case
+lazy from harness.commands.run_output import print_verdict, summary
+lazy from harness.foreign.maelstrom.like_maelstrom import UNKNOWN, VALID, as_maelstrom
+lazy from harness.foreign.maelstrom.procedure import figures_of, mistakes_of
+lazy from harness.programs.checks.consistency import check
+lazy from harness.runs.checking import index_store, render
+lazy from harness.runs.execute import execute
+lazy from reports.pages.messages import write_messages_page
 
 CHECKABLE_EARLY = ("echo", "unique-ids", "lin-kv")
 """Workloads whose history can be checked while the run is still going."""
@@ -28,9 +36,6 @@ REPLIES_FOR_EARLY_CHECK = 2
 
 def run_plan(plan: Plan, store: Path, as_json: bool, options: dict[str, Any]) -> int:
     """Run the plan and return the exit code. The verdict is printed before the report is rendered."""
-    from harness.runs.checking import index_store, render
-    from harness.runs.execute import execute
-
     backend = "virtual" if options["backend"] == "virtual" else None
     with nullcontext() if as_json else closing(_Progress(plan, options)) as progress:
         show = None if progress is None else progress.show
@@ -50,10 +55,6 @@ def _announce_verdict(
     directory: Path, results: Results, warnings: list[str], as_json: bool, options: dict[str, Any]
 ) -> int:
     """Print the verdict, and return the exit code."""
-    from harness.commands.run_output import print_verdict, summary
-    from harness.foreign.maelstrom.like_maelstrom import UNKNOWN, VALID, as_maelstrom
-    from harness.foreign.maelstrom.procedure import figures_of, mistakes_of
-
     figures = figures_of(directory, results)
     mistakes = mistakes_of(directory)
     required_share = options["availability"]
@@ -92,8 +93,6 @@ def _announce_verdict(
 
 def _draw_messages(directory: Path, results: Results, as_json: bool) -> None:
     """Write the message diagram. A failure is only a warning, and never changes the verdict."""
-    from reports.pages.messages import write_messages_page
-
     try:
         path = write_messages_page(directory, results)
     except Exception as error:
@@ -127,9 +126,6 @@ class _Progress:
         self._show_logs()
 
     def _print_early_verdict(self, directory: Path) -> None:
-        from harness.checkers.case import Case
-        from harness.programs.checks.consistency import check
-
         result = check(Case(RecordedRun(directory), self._plan))
         assert result is not None, "every Maelstrom workload has a model"
         after_s = time.time() - psutil.Process().create_time()

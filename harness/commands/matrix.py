@@ -30,8 +30,28 @@ from harness.commands.output import emit, emit_result
 from harness.devtools.markdown import write_document
 from harness.record import state_file
 from harness.record.results import EXIT_INTERRUPTED
-lazy from harness.commands.matrix_output import ProgressPrinter
+lazy from harness.commands.matrix_output import (
+    ProgressPrinter,
+    print_gate,
+    print_matrix,
+    print_power,
+    state_line,
+    summary,
+)
+lazy from harness.commands.matrix_releases import matrix_releases
+lazy from harness.commands.matrix_systems import matrix_systems
+lazy from harness.devtools.kill_matrix import confirmation, power
+lazy from harness.devtools.kill_matrix.document import document
+lazy from harness.devtools.kill_matrix.gate import DEEP_ABOVE_RUNS, gate
+lazy from harness.devtools.kill_matrix.likely_seeds import read_likely_seeds
+lazy from harness.devtools.kill_matrix.page import write_page
+lazy from harness.devtools.kill_matrix.record import read_recorded, write_recorded
+lazy from harness.host.time_limit import loading
+lazy from harness.paxos.mutation import matrix
+lazy from harness.paxos.mutation.aim import PORTFOLIO
 lazy from harness.paxos.mutation.summary import MatrixResult
+lazy from harness.runs.workers.pool import local_executor
+lazy from paxos_impl.mutants.registry import load_file, pinned_sources
 
 RECORDED = Path("docs/kill-matrix.json")
 DOCUMENT = Path("docs/reference/kill-matrix.md")
@@ -180,14 +200,9 @@ def command(**given: Any) -> int:
     After an interrupt, or with a larger --budget, the same command resumes where it stopped.
     Bugs that you have edited are measured again.
     """
-    from harness.commands.matrix_output import ProgressPrinter
-    from paxos_impl.mutants.registry import pinned_sources
-
     real_systems = given.pop("systems")
     releases = given.pop("releases")
     if releases:
-        from harness.commands.matrix_releases import matrix_releases
-
         return matrix_releases(given)
     if real_systems:
         return _systems(**given)
@@ -212,8 +227,6 @@ def command(**given: Any) -> int:
 def _systems(
     ids: str | None, trials: int | None, state: Path, as_gate: bool, write: bool, as_json: bool, **others: Any
 ) -> int:
-    from harness.commands.matrix_systems import matrix_systems
-
     if refused := given_flags(*others.keys() - {"jobs", "time_limit", "again", "no_shrink"}):
         raise click.UsageError(
             f"{', '.join(refused)} cannot be combined with --systems, because each known bug has its own settings"
@@ -233,11 +246,6 @@ def _systems(
 
 
 def _gate(options: Options, names: list[str] | None, progress: ProgressPrinter | None) -> int:
-    from harness.commands.matrix_output import print_gate
-    from harness.devtools.kill_matrix.gate import DEEP_ABOVE_RUNS, gate
-    from harness.devtools.kill_matrix.likely_seeds import read_likely_seeds
-    from harness.devtools.kill_matrix.record import read_recorded
-
     result = gate(
         read_recorded(RECORDED),
         ids=names,
@@ -254,11 +262,6 @@ def _gate(options: Options, names: list[str] | None, progress: ProgressPrinter |
 
 def _measure(options: Options, names: list[str] | None, progress: ProgressPrinter | None) -> MatrixResult:
     """Run the trials whose results are not yet in the state file."""
-    from harness.devtools.kill_matrix import power
-    from harness.paxos.mutation import matrix
-    from harness.paxos.mutation.aim import PORTFOLIO
-    from harness.runs.workers.pool import local_executor
-
     state = options.state
     state_file.create(state)
     one_each = options.trials is None and options.mutants is not None and not options.power
@@ -277,11 +280,6 @@ def _measure(options: Options, names: list[str] | None, progress: ProgressPrinte
 
 
 def _report(result: MatrixResult, options: Options) -> int:
-    from harness.commands.matrix_output import print_matrix, state_line, summary
-    from harness.devtools.kill_matrix.document import document
-    from harness.devtools.kill_matrix.page import write_page
-    from harness.devtools.kill_matrix.record import read_recorded, write_recorded
-
     mutants = options.mutants
     state = options.state
     page = None
@@ -304,9 +302,6 @@ def _report(result: MatrixResult, options: Options) -> int:
 
 def _names(ids: str | None, mutants: Path | None) -> list[str] | None:
     """The full names of the bugs to measure, or None for all built-in bugs."""
-    from harness.host.time_limit import loading
-    from paxos_impl.mutants.registry import load_file
-
     wanted = None
     if ids is not None:
         wanted = [[part.strip() for part in combination.split("+")] for combination in ids.split(",")]
@@ -331,7 +326,6 @@ def _confirm(result: MatrixResult, options: Options) -> int:
 
     Returns 0 if all reproduce, 1 if not, and 3 if there are none.
     """
-    from harness.devtools.kill_matrix import confirmation
 
     def show(done: confirmation.Confirmation, number: int, total: int) -> None:
         in_real_time = (
@@ -362,9 +356,6 @@ def _confirm(result: MatrixResult, options: Options) -> int:
 
 
 def _compare(result: MatrixResult, options: Options) -> int:
-    from harness.commands.matrix_output import print_power
-    from harness.devtools.kill_matrix import power
-
     compared = power.compare_all(result.trials)
     code = power.exit_code(compared)
     if options.as_json:

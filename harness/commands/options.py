@@ -11,6 +11,9 @@ import click
 from click.core import ParameterSource
 
 from harness.commands.output import stdout_reserved_for_json
+lazy from harness.backends.registry import BACKENDS
+lazy from nemesis.plan.durations import parse_duration, positive_duration
+lazy from nemesis.strategies import STRATEGIES
 
 JOBS_MAX = 1024
 PATH = click.Path(path_type=Path)
@@ -30,8 +33,6 @@ class Duration(click.ParamType[int]):
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
         if isinstance(value, int):
             return value
-        from nemesis.plan.durations import parse_duration, positive_duration
-
         try:
             return parse_duration(str(value), "s") if self._zero else positive_duration(str(value))
         except ValueError as error:
@@ -83,14 +84,10 @@ class Name(click.ParamType[str]):
 
 
 def backend_names() -> list[str]:
-    from harness.backends.registry import BACKENDS
-
     return list(BACKENDS)
 
 
 def strategy_names() -> list[str]:
-    from nemesis.strategies import STRATEGIES
-
     return list(STRATEGIES)
 
 

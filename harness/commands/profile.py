@@ -21,8 +21,13 @@ from harness.commands.options import (
 from harness.commands.output import print_warnings
 from harness.commands.progress import Terminal
 from harness.errors import UserError
-lazy from harness.campaigns.profiling.session import Request
-lazy from harness.record.profile import Profile
+lazy from harness.campaigns.profiling.catalogue import selected_cells
+lazy from harness.campaigns.profiling.earlier import inherited_options
+lazy from harness.campaigns.profiling.session import Request, make_page
+lazy from harness.commands.profile_output import print_page
+lazy from harness.record.profile import Profile, read_profiles
+lazy from harness.systems.loading.find import DEFAULT_SYSTEM
+lazy from reports.wording import shown
 
 SHORTEST_HOLD_NS = 1_000_000_000
 RUN_OPTIONS = ("settings", "mutant", "workload", "mix", "clients", "rate")
@@ -117,13 +122,6 @@ def command(stored: tuple[Path, ...], names: tuple[str, ...], store: Path, as_js
 
     Poor service does not change the exit code. It is 1 if a run fails a check, and 3 if a fault has no effect.
     """
-    from harness.campaigns.profiling.earlier import inherited_options
-    from harness.campaigns.profiling.session import make_page
-    from harness.commands.profile_output import print_page
-    from harness.record.profile import read_profiles
-    from harness.systems.loading.find import DEFAULT_SYSTEM
-    from reports.wording import shown
-
     profiles = [profile for path in stored for profile in read_profiles(path)]
     if not stored:
         options["systems"] = options["systems"] or (DEFAULT_SYSTEM,)
@@ -143,9 +141,6 @@ def command(stored: tuple[Path, ...], names: tuple[str, ...], store: Path, as_js
 
 
 def _request(options: dict[str, Any], earlier: Profile | None) -> Request:
-    from harness.campaigns.profiling.catalogue import selected_cells
-    from harness.campaigns.profiling.session import Request
-
     if options["hold_ns"] < SHORTEST_HOLD_NS:
         raise UserError("--hold must be at least 1s, or too few operations are measured")
     earlier_cells = [] if earlier is None else [run.cell for run in earlier.runs]

@@ -11,6 +11,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+lazy from rich.spinner import Spinner
+lazy from rich.text import Text
+
 from harness.commands.control_characters import one_line
 from harness.runs.progress import PHASES
 from harness.text.times import clock
@@ -42,8 +45,6 @@ class BusyView:
         return f"{self.what} ({clock(time.monotonic() - self.began_s)})"
 
     def frame(self, width: int) -> RenderableType:
-        from rich.spinner import Spinner
-
         spinner = Spinner("dots" if _has_symbols() else "line", _text(self.line()), style="cyan")
         spinner.start_time = self.began_s
         return spinner.render(time.monotonic())
@@ -250,8 +251,6 @@ def _has_symbols() -> bool:
 
 def _text(text: str, style: str = "") -> Text:
     """Every string enters a frame here, so that it stays text."""
-    from rich.text import Text
-
     return Text().append(one_line(text).replace("\t", " "), style)
 
 
@@ -272,6 +271,4 @@ def _bar(label: str, share: float, after: str, width: int) -> Text:
 
 
 def _stacked(rows: Sequence[Text]) -> Text:
-    from rich.text import Text
-
     return Text("\n").join(rows)

@@ -22,7 +22,10 @@ from harness.commands.progress import Terminal
 from harness.commands.run_output import print_next, print_tries
 from reports.text.failure import command_after_replay
 from reports.wording import shown
+lazy from harness.api.reproducing import replay
 lazy from harness.failures.reproducing.replay import ReplayResult
+lazy from harness.programs.virtual.inspection import Frozen
+lazy from harness.record.store import find_run
 
 other_system_option = click.option(
     "--system",
@@ -70,10 +73,6 @@ def command(path: Path, as_json: bool, **options: Any) -> int:
     made the record, only the broken rule is. Exit code 0: as recorded; 3: not reproduced.
     For a plan file or a bundle, or with another system, the exit code is that of the verdict.
     """
-    from harness.api.reproducing import replay
-    from harness.programs.virtual.inspection import Frozen
-    from harness.record.store import find_run
-
     run = str(find_run(path)) if path.is_dir() else None
     try:
         with Terminal(quiet=as_json) as terminal, DISPLAY.muted() if options["trace"] else nullcontext():

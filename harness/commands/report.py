@@ -12,6 +12,14 @@ from harness.commands.renewal import renew_summary
 from harness.errors import UserError
 from harness.host.trust import reading
 from harness.record.campaign_verdict import FINISHED
+lazy from harness.campaigns.views import renew_pages_above, write_all_reports
+lazy from harness.devtools.kill_matrix.page import write_page
+lazy from harness.devtools.kill_matrix.record import read_recorded
+lazy from harness.record.campaign_database import is_campaign
+lazy from harness.record.results import read_results
+lazy from harness.record.store import claim_run, find_run
+lazy from harness.runs.checking import check_stored_run, render
+lazy from reports.pages.campaign import read_campaign
 
 EXAMPLES = {
     "Write the report of the newest campaign again.": "torture report store/campaign/latest",
@@ -33,18 +41,9 @@ def command(run: Path, baseline: Path | None, trust: bool, as_json: bool) -> int
 
 
 def _report(run: Path, baseline: Path | None, as_json: bool) -> int:
-    from harness.campaigns.views import renew_pages_above
-    from harness.record.campaign_database import is_campaign
-    from harness.record.results import read_results
-    from harness.record.store import claim_run, find_run
-    from harness.runs.checking import check_stored_run, render
-
     if baseline is not None and (is_campaign(run) or (run.is_file() and run.suffix == ".json")):
         raise click.UsageError(f"--baseline compares two runs, but {run} is not a single run; leave it out")
     if run.is_file() and run.suffix == ".json":
-        from harness.devtools.kill_matrix.page import write_page
-        from harness.devtools.kill_matrix.record import read_recorded
-
         return _finish(as_json, None, run.parent, write_page(read_recorded(run).rows, run.with_suffix(".html")), [])
     if is_campaign(run):
         return _report_campaign(run, as_json)
@@ -59,9 +58,6 @@ def _report(run: Path, baseline: Path | None, as_json: bool) -> int:
 
 
 def _report_campaign(directory: Path, as_json: bool) -> int:
-    from harness.campaigns.views import renew_pages_above, write_all_reports
-    from reports.pages.campaign import read_campaign
-
     try:
         campaign = read_campaign(directory)
     except (OSError, msgspec.DecodeError) as error:

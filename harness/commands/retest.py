@@ -22,6 +22,7 @@ from harness.commands.replay import other_system_option
 from harness.errors import HarnessFault, UserError, is_users_mistake
 from harness.record.results import EXIT_INTERRUPTED
 from reports.wording import shown
+lazy from harness.api.retesting import retest
 
 EXIT_SKIP = 125
 """`git bisect run` skips a commit after this exit code. It takes most others to mean that the commit is bad."""
@@ -65,8 +66,6 @@ def command(paths: tuple[Path, ...], bisect: bool, as_json: bool, **options: Any
     faults, and none failed. 3: those steps were not reached, a variation failed in another way, or nothing has changed
     since the failure.
     """
-    from harness.api.retesting import retest
-
     try:
         with Terminal(quiet=as_json) as terminal:
             result = retest(*paths, listener=terminal, **api_options(options))

@@ -30,8 +30,14 @@ from harness.commands.options import (
 from harness.commands.output import emit
 from harness.commands.progress import Terminal
 from harness.errors import UserError
+lazy from harness.api.explaining import explain_traced_run
+lazy from harness.api.options import fault_kinds
+lazy from harness.api.running import run
 lazy from harness.campaigns.tally import CampaignResult
+lazy from harness.commands.campaign_output import campaign_summary, print_campaign
+lazy from harness.commands.run_output import print_verdict, summary
 lazy from harness.runs.result import RunResult
+lazy from nemesis.plan.validation import is_name
 
 
 class FaultKinds(click.ParamType[tuple[str, ...]]):
@@ -40,8 +46,6 @@ class FaultKinds(click.ParamType[tuple[str, ...]]):
     name = "kinds"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> tuple[str, ...]:
-        from harness.api.options import fault_kinds
-
         try:
             return fault_kinds(value)
         except UserError as error:
@@ -52,8 +56,6 @@ class DirectoryName(click.ParamType[str]):
     name = "text"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        from nemesis.plan.validation import is_name
-
         if not is_name(value):
             self.fail(f"{value!r} cannot name a directory; use letters, digits, '.', '_' and '-'", param, ctx)
         return str(value)
@@ -167,10 +169,6 @@ def command(as_json: bool, summary: bool = False, **options: Any) -> int:
     Clients send requests while nodes are killed, paused and partitioned, and lose power. With --runs or --for, this is
     repeated for many seeds and the failures are grouped by rule. Ctrl-C stops the nodes and keeps the results so far.
     """
-    from harness.commands.campaign_output import print_campaign
-    from harness.commands.run_output import print_verdict
-    from harness.runs.result import RunResult
-
     if summary:
         return int(resolve_name(SUMMARY)(click.get_current_context()))
     seconds = options["time_limit"] and options["time_limit"] / 1e9
@@ -192,10 +190,6 @@ def command(as_json: bool, summary: bool = False, **options: Any) -> int:
 
 def perform(terminal: Terminal, **options: Any) -> RunResult | CampaignResult:
     """Do the command's work, in its click context. After an interrupt, returns the partial result if there is one."""
-    from harness.api.explaining import explain_traced_run
-    from harness.api.running import run
-    from harness.runs.result import RunResult
-
     try:
         result: RunResult | CampaignResult = run(listener=terminal, **api_options(options))
         if isinstance(result, RunResult):
@@ -207,9 +201,5 @@ def perform(terminal: Terminal, **options: Any) -> RunResult | CampaignResult:
 
 
 def json_summary(result: RunResult | CampaignResult, warnings: list[str]) -> dict[str, Any]:
-    from harness.commands.campaign_output import campaign_summary
-    from harness.commands.run_output import summary
-    from harness.runs.result import RunResult
-
     fields = summary(result.results, result.directory) if isinstance(result, RunResult) else campaign_summary(result)
     return fields | {"warnings": warnings}

@@ -20,6 +20,7 @@ from reports.text.caveats import Caveats, ExcuseRow, caveats_of, situation_rows,
 from reports.text.explanation import MORE, NOTE, explanation_lines
 from reports.text.log_warnings import terminal_lines
 from reports.wording import printed, shown
+lazy from harness.commands.pass_screen import print_passed_run
 lazy from harness.failures.reproducing.replay import Try
 
 PIPED_NAME_COLUMNS = 24
@@ -65,8 +66,6 @@ def print_verdict(results: Results, directory: Path, warnings: list[str]) -> Non
     """Print the verdict, the failure or else each check, and the paths and commands for the next step."""
     columns = terminal_columns()
     if results.verdict is Verdict.PASS and columns is not None:
-        from harness.commands.pass_screen import print_passed_run  # it imports checkers, which `--help` does not need
-
         print_passed_run(results, directory, warnings, columns)
     else:
         _print_details(results, directory, warnings)

@@ -30,7 +30,12 @@ from harness.failures.reproducing.plan_size import unit_of
 from harness.record.explanation import Explanation, read_explanation
 from harness.record.results import EXIT_INTERRUPTED
 from reports.wording import count, shown
+lazy from harness.api.reproducing import shrink
+lazy from harness.commands.run_output import print_explanation
+lazy from harness.failures.reproducing.runner import runner_for
 lazy from harness.failures.reproducing.shrinking.result import ShrinkResult
+lazy from harness.record.store import find_run
+lazy from reports.text.failure import explain_command
 
 HANG = 4
 """The further lines of a wrapped sentence are indented by more than the list of faults."""
@@ -70,9 +75,6 @@ def command(path: Path, as_json: bool, **options: Any) -> int:
     Saves the plan (shrunk.json), a pytest test that fails while the bug exists, and the plan's report. Ctrl-C saves the
     best plan so far, and the same command resumes from it.
     """
-    from harness.api.reproducing import shrink
-    from harness.record.store import find_run
-
     run = str(find_run(path)) if path.is_dir() else None
     with Terminal(quiet=as_json) as terminal:
         try:
@@ -103,8 +105,6 @@ def _explanation(result: ShrinkResult) -> Explanation | None:
 
 
 def _summary(result: ShrinkResult) -> dict[str, Any]:
-    from harness.failures.reproducing.runner import runner_for
-
     copied = ("rule", "sentence", "faults_before", "faults_after", "replays", "wall_s", "minimal", "stopped", "backend")
     runner = runner_for(result.backend)
     return {name: getattr(result, name) for name in (*copied, "shown", "share_runs", "confirmation", "summary")} | {
@@ -128,8 +128,6 @@ def _print_line(text: str, indent: str = "") -> None:
 
 
 def _print_failure(result: ShrinkResult, explanation: Explanation | None) -> None:
-    from harness.commands.run_output import print_explanation
-
     if explanation is not None and explanation.exact and explanation.rule == result.rule:
         print_explanation(replace(explanation, headline=f"{result.rule}: {explanation.headline}"))
         return
@@ -157,9 +155,6 @@ def _print_plan(result: ShrinkResult) -> None:
 
 
 def _print(result: ShrinkResult, warnings: list[str]) -> None:
-    from harness.failures.reproducing.runner import runner_for
-    from reports.text.failure import explain_command
-
     explanation = _explanation(result)
     _print_failure(result, explanation)
     _print_plan(result)

@@ -14,7 +14,14 @@ from harness.commands.output import emit
 from harness.commands.progress import Terminal
 from harness.commands.run import campaign_options, json_summary, load_options, paxos_options, plan_options
 from harness.errors import UserError
+lazy from harness.api.options import Options, normalized
+lazy from harness.api.running import simulate
+lazy from harness.backends.probe.abilities import require_linux
 lazy from harness.campaigns.tally import CampaignResult
+lazy from harness.commands.campaign_output import print_campaign
+lazy from harness.paxos.confirm import confirm_in_lockstep
+lazy from harness.paxos.planning import simulated_tasks
+lazy from harness.systems.loading.find import DEFAULT_SYSTEM
 
 LOCKSTEP_SHARE = 0.6
 """No run in lockstep starts after this share of ``--for``."""
@@ -78,8 +85,6 @@ def command(lockstep: int, as_json: bool, **options: Any) -> int:
     fix. Ctrl-C keeps the results so far. Sizes and durations that you do not set are chosen by the system and the
     strategy.
     """
-    from harness.commands.campaign_output import print_campaign
-
     with Terminal(quiet=as_json, runs=options["runs"]) as terminal:
         result, confirmed = perform(terminal, lockstep, **options)
     if as_json:
@@ -92,10 +97,6 @@ def command(lockstep: int, as_json: bool, **options: Any) -> int:
 
 def perform(terminal: Terminal, lockstep: int, **options: Any) -> tuple[CampaignResult, int]:
     """Do the command's work, in its click context. Also returns how many plans were confirmed in lockstep."""
-    from harness.api.running import simulate
-    from harness.backends.probe.abilities import require_linux
-    from harness.systems.loading.find import DEFAULT_SYSTEM
-
     if lockstep and (options["system"] not in (None, DEFAULT_SYSTEM) or options["plan"] is not None):
         raise UserError("--lockstep works only with generated plans of the built-in Paxos, not with --system or --plan")
     if lockstep:
@@ -116,10 +117,6 @@ def perform(terminal: Terminal, lockstep: int, **options: Any) -> tuple[Campaign
 
 def _confirm_in_lockstep(given: dict[str, Any], count: int, limit_s: float | None, terminal: Terminal) -> int:
     """Returns how many plans were confirmed within the time limit. Plans that only the simulator can run are skipped."""
-    from harness.api.options import Options, normalized
-    from harness.paxos.confirm import confirm_in_lockstep
-    from harness.paxos.planning import simulated_tasks
-
     make = simulated_tasks(normalized({name: given[name] for name in given.keys() & Options.__annotations__.keys()}))
     first = given.get("seed", 0)
     seeds = range(first, first + count * LOCKSTEP_CANDIDATES)

@@ -4,6 +4,8 @@ import re
 import shutil
 import sys
 
+lazy from rich.cells import cell_len
+
 MAX_COLUMNS = 120
 """Longer lines are hard to read, however wide the terminal is."""
 MIN_TEXT_COLUMNS = 20
@@ -45,8 +47,6 @@ def wrapped_step(indent: str, step: str) -> str:
 
 def wrapped_to(columns: int, label: str, text: str, *, hang: int = 0) -> str:
     """As ``wrapped``, for a given width."""
-    from rich.cells import cell_len  # slow to import, and `--help` does not need it
-
     indent = cell_len(label) + hang
     room = max(columns - cell_len(label), MIN_TEXT_COLUMNS)
     lines = [""]

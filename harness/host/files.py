@@ -7,6 +7,8 @@ import tempfile
 from collections.abc import Collection
 from pathlib import Path
 
+lazy import psutil
+
 LEAST_FREE_BYTES = 256 << 10
 """With less space than this, a disk counts as full."""
 _NETWORK_FILE_SYSTEM = re.compile(
@@ -72,8 +74,6 @@ def sync_tree(top: Path, skipped: Collection[str] = ()) -> None:
 
 def is_on_network(directory: Path) -> bool:
     """Whether the directory is on a file system that other machines may share."""
-    import psutil  # it takes long to import, and few commands get here
-
     resolved = directory.resolve()
     mounts = [mount for mount in psutil.disk_partitions(all=True) if resolved.is_relative_to(mount.mountpoint)]
     innermost = max(reversed(mounts), key=lambda mount: len(mount.mountpoint), default=None)

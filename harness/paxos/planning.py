@@ -16,6 +16,8 @@ from harness.workloads.catalogue import find_workload
 from nemesis.plan import SECOND, Cluster, Deployment, Plan, Plant, Workload, validate
 from nemesis.strategies import WITH_OWN_LOAD, generate
 from nemesis.strategies.frame import Frame, settle_share
+lazy from harness.paxos.workload import MIXES
+lazy from paxos_impl.mutants.registry import files_of, find, hash_of, pinned_sources
 
 DURATION_NS = 60 * SECOND
 LARGE_STATE_BYTES = 1 << 20
@@ -141,8 +143,6 @@ def _load(given: Given) -> Workload | None:
 
 
 def _mix_of_workload(workload: str) -> dict[str, float]:
-    from harness.paxos.workload import MIXES
-
     if workload not in MIXES:
         find_workload(workload)  # raises if no system knows this name
         raise UserError(
@@ -166,8 +166,6 @@ def plant_of(mutant: str | None) -> Plant | None:
     """Return the planted bug as a plan stores it: its id, the hash of its source, and the text of its files."""
     if mutant is None:
         return None
-    from paxos_impl.mutants.registry import files_of, find, hash_of, pinned_sources
-
     with loading(mutant), pinned_sources([mutant]):
         return Plant(mutant, hash_of(find(mutant)), files_of(mutant))
 

@@ -24,7 +24,10 @@ from harness.paxos.system import make_parts
 from harness.record.results import Verdict, Violation, worst
 from harness.record.store import environment, write_environment, write_plan
 from nemesis.plan import MILLISECOND, Plan
-lazy from harness.paxos.backends.simulated.simulation import SimulatedRun
+lazy from harness.paxos.backends.lockstep.simulation import run_in_lockstep
+lazy from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation, simulate
+lazy from harness.paxos.shrinking import SimulatorTactics
+lazy from harness.paxos.simulated_run import own_checks, violations_of, write_simulated_run
 
 REAL_ELECTION_NS = 200 * MILLISECOND
 """The lowest election timeout for processes in real time."""
@@ -43,8 +46,6 @@ class SimulatorRunner:
         self.backend = backend
 
     def attempt(self, plan: Plan, scratch: Path | None, *, generated: bool = False, limit_s: float = HANG_S) -> Attempt:
-        from harness.paxos.backends.simulated.simulation import simulate
-
         return _attempt_within(limit_s, simulate, plan)
 
     def guarded_attempt(self, plan: Plan, recorded_rule: str | None) -> Attempt | None:
@@ -56,8 +57,6 @@ class SimulatorRunner:
         return Attempt(tried.rule, tried.sentence, digest=tried.digest)
 
     def keep(self, plan: Plan, attempt: Attempt, directory: Path) -> None:
-        from harness.paxos.simulated_run import write_simulated_run
-
         directory.mkdir()
         write_plan(directory, plan)
         if attempt.rule.startswith("harness/"):
@@ -74,8 +73,6 @@ class SimulatorRunner:
         return rule == other
 
     def tactics(self, *, as_recorded: bool = False) -> Tactics:
-        from harness.paxos.shrinking import SimulatorTactics
-
         return SimulatorTactics(as_recorded=as_recorded)
 
 
@@ -83,8 +80,6 @@ class LockstepRunner(SimulatorRunner):
     """Runs real processes under the simulator's control. The digests are equal, so the simulator records kept runs."""
 
     def attempt(self, plan: Plan, scratch: Path | None, *, generated: bool = False, limit_s: float = HANG_S) -> Attempt:
-        from harness.paxos.backends.lockstep.simulation import run_in_lockstep
-
         return _attempt_within(LOCKSTEP_ALLOWANCE * limit_s, run_in_lockstep, plan)
 
     def guarded_attempt(self, plan: Plan, recorded_rule: str | None) -> Attempt | None:
@@ -126,8 +121,6 @@ def _attempt_within(limit_s: float, run: Callable[..., SimulatedRun], plan: Plan
 
 
 def _attempt_of(plan: Plan, run: SimulatedRun) -> Attempt:
-    from harness.paxos.simulated_run import own_checks, violations_of
-
     checks = own_checks(plan, run)
     violations = violations_of(run, checks)
     first = violations[0] if violations else None
@@ -177,8 +170,6 @@ def in_worker(plan: Plan) -> Try:
 
 def digest_entries(plan: Plan) -> list[Any]:
     """Return everything that goes into a run's digest, in order."""
-    from harness.paxos.backends.simulated.simulation import Simulation
-
     return Simulation(plan, keep_notes=True).run().notes or []
 
 

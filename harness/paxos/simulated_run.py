@@ -18,6 +18,7 @@ from harness.record.store import add_faults, environment, write_environment, wri
 from harness.runs.checking import check_run
 from harness.runs.garbage import collecting_garbage
 from nemesis.plan import Plan
+lazy from harness.paxos.backends.lockstep.simulation import run_in_lockstep
 
 
 def write_simulated_run(plan: Plan, directory: Path) -> Results:
@@ -31,8 +32,6 @@ def write_simulated_run(plan: Plan, directory: Path) -> Results:
 
 def write_lockstep_run(plan: Plan, directory: Path) -> Results:
     """Like ``write_simulated_run``, but on real processes under the simulator's control."""
-    from harness.paxos.backends.lockstep.simulation import run_in_lockstep
-
     return _write(plan, run_in_lockstep, directory, backend="lockstep")
 
 

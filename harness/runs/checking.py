@@ -33,6 +33,9 @@ from harness.runs import early_end
 from harness.runs.disturbances import blames_full_disk
 from harness.runs.garbage import collecting_garbage
 from harness.stored.plans import load_plan
+lazy from reports.pages.campaign import write_campaign_page
+lazy from reports.pages.index import write_index
+lazy from reports.render import render_run
 
 PICTURES_VARIABLE = "TORTURE_PICTURES"
 """If this environment variable is 0, reports have no PNG files, which take most of the time to write one."""
@@ -176,8 +179,6 @@ def render(directory: Path, baseline: Path | None = None, *, pictures: bool = Tr
     """Write a checked run's reports, compared with ``baseline`` if given. Rendering errors are returned as warnings."""
     pictures = pictures and os.environ.get(PICTURES_VARIABLE) != "0"
     try:
-        from reports.render import render_run
-
         return list(render_run(directory, baseline, with_pictures=pictures).warnings)
     except Exception as error:
         return [f"the report could not be written: {type(error).__name__}: {error}"]
@@ -187,8 +188,6 @@ def render_campaign(directory: Path, failures: list[Path]) -> list[str]:
     """Write the page of a campaign and the reports of the failures that it kept; returns warnings."""
     warnings = [warning for run in failures if (run / "results.json").is_file() for warning in render(run)]
     try:
-        from reports.pages.campaign import write_campaign_page
-
         write_campaign_page(directory)
     except Exception as error:
         warnings.append(f"{directory / 'report.html'} could not be written: {type(error).__name__}: {error}")
@@ -198,8 +197,6 @@ def render_campaign(directory: Path, failures: list[Path]) -> list[str]:
 def index_store(store: Path) -> list[str]:
     """Write the page that lists the store's runs; returns warnings."""
     try:
-        from reports.pages.index import write_index
-
         write_index(store)
     except NotReplaced as error:
         return [str(error)]

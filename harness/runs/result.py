@@ -13,6 +13,9 @@ from harness.record.results import Results, Verdict, Violation, read_results
 from harness.record.rows import RecordedRun
 from harness.stored.plans import load_plan
 from nemesis.plan import Plan
+lazy from harness.checkers.case import Case
+lazy from harness.runs.checking import render
+lazy from harness.runs.frames import faults_frame, operations_frame, outages_frame
 
 
 class RunResult:
@@ -56,8 +59,6 @@ class RunResult:
     @property
     def report(self) -> Path:
         """The HTML report. It is written now if it does not exist yet."""
-        from harness.runs.checking import render
-
         path = self.directory / "report.html"
         if not path.exists():
             with reading():
@@ -77,9 +78,6 @@ class RunResult:
         ``result``, ``error``, ``start_s``, ``end_s``, ``due_s`` and ``latency_s``. The latency runs from ``due_s``.
         It is the timeout if the operation never started, and NaN if it was refused sooner.
         """
-        from harness.checkers.case import Case
-        from harness.runs.frames import operations_frame
-
         return operations_frame(Case(RecordedRun(self.directory), self.plan))
 
     @cached_property
@@ -94,21 +92,15 @@ class RunResult:
         The columns are ``kind``, ``nodes``, ``description``, ``took_effect``, ``start_s``, ``end_s``,
         ``recovery_after_start_s`` and ``recovery_after_end_s``. A time is NaN if that never happened.
         """
-        from harness.runs.frames import faults_frame
-
         return faults_frame(self.results.faults)
 
     @cached_property
     def outages(self) -> pd.DataFrame:
         """One row for each outage: ``start_s``, ``end_s``, ``length_s``, and its parts ``no_majority_s`` and ``host_s``."""
-        from harness.runs.frames import outages_frame
-
         return outages_frame(self.metrics.get("outages", ()))
 
     def outages_of(self, kind: str) -> pd.DataFrame:
         """Like ``outages``, for the ``"reads"`` or the ``"writes"`` alone."""
-        from harness.runs.frames import outages_frame
-
         measured = self.metrics.get("availability_by_kind", {})
         if kind not in measured:
             raise UserError(f"this run has no figures for {kind!r}; it has them for: {', '.join(measured) or 'none'}")

@@ -39,6 +39,7 @@ from nemesis.tolerance import storage_promises
 from nemesis.tolerance.excluded_faults import ruled_out
 lazy from harness.programs.servers.specifications.examples import Examples, examples_for
 lazy from harness.programs.servers.specifications.keys import PROVABLE_UNANSWERED, keys_retire
+lazy from harness.runs.own_workload import check_workload
 
 DEFAULT_STRATEGY = "storm"
 RATE = 200.0
@@ -143,8 +144,6 @@ def _workload_spec(asked: PlanOptions, used: SystemUsed, system: System) -> str:
     if spec and not spec.startswith("@"):
         workload = find_workload(spec)  # raises if it is unknown
         if is_own_file(name):
-            from harness.runs.own_workload import check_workload  # it imports the checkers, which is slow
-
             check_workload(name, workload)
     return spec
 

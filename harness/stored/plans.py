@@ -11,6 +11,7 @@ from collections.abc import Callable
 from functools import cache
 from pathlib import Path
 from typing import Any
+lazy from importlib.metadata import PackageNotFoundError, version
 
 from msgspec.structs import replace
 
@@ -79,8 +80,6 @@ def no_proof_of_fix(recorded_by: str) -> str:
 
 @cache
 def running_version() -> str:
-    from importlib.metadata import PackageNotFoundError, version  # slow to import, and most processes never need it
-
     try:
         return version("paxos-torture")
     except PackageNotFoundError:

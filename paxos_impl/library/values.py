@@ -12,6 +12,7 @@ from decimal import Decimal
 from functools import lru_cache
 from typing import Any
 from uuid import UUID
+lazy from zoneinfo import ZoneInfo
 
 import msgspec
 
@@ -59,8 +60,6 @@ def _as_key(value: Any) -> Any:
 
 
 def _zoned_time(text: str, zone: str | None, fold: int) -> datetime:
-    from zoneinfo import ZoneInfo  # slow to import, and rarely needed
-
     moment = datetime.fromisoformat(text)
     return moment.replace(tzinfo=ZoneInfo(zone), fold=fold) if zone else moment
 

@@ -18,6 +18,7 @@ from harness.record.store import link_latest, new_run_directory
 from harness.runs.checking import index_store
 from harness.runs.workers.interrupt import deferred_interrupts, interruptible
 from reports.wording import count
+lazy from reports.pages.profile import write_profile_page
 
 
 class Request(NamedTuple):
@@ -106,8 +107,6 @@ def _unique_names(usual: Sequence[str], given: Sequence[str]) -> list[str]:
 def _write_page(directory: Path, profiles: Sequence[Profile]) -> list[str]:
     """Returns warnings: an error in the report never changes the verdict."""
     try:
-        from reports.pages.profile import write_profile_page
-
         write_profile_page(directory, profiles)
     except Exception as error:
         return [f"the report could not be written: {type(error).__name__}: {error}"]

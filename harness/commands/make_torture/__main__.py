@@ -3,6 +3,7 @@
 import click
 
 from harness.commands.cli import run_and_exit
+lazy from harness.commands.make_torture.driver import make_torture
 
 
 @click.command()
@@ -11,8 +12,6 @@ from harness.commands.cli import run_and_exit
 def command(seed: int | None, words: tuple[str, ...]) -> int:
     """Test the built-in Paxos in four ways. The arguments are the options of each part; see the Makefile."""
     # Imported here, so that Ctrl-C or a syntax error during the import gets the right exit code.
-    from harness.commands.make_torture.driver import make_torture
-
     return make_torture(seed, words)
 
 

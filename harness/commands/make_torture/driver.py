@@ -41,6 +41,8 @@ from harness.runs.workers.interrupt import INTERRUPTS, deferred_interrupts
 from harness.systems.loading import find
 from harness.text.program import program
 lazy from harness.campaigns.tally import CampaignResult
+lazy from reports.loading import load
+lazy from reports.pages.sections.outages import faults_around
 
 SEEDS = 1_000_000
 
@@ -141,9 +143,6 @@ def _add_costs(outcome: Outcome, part: Part) -> None:
         return
     with deferred_interrupts():  # the import of pandas turns an interrupt into another error
         try:
-            from reports.loading import load
-            from reports.pages.sections.outages import faults_around
-
             model = load(outcome.run)
             if outages := model.availability.outages:
                 longest = max(outages, key=lambda outage: outage[1] - outage[0])

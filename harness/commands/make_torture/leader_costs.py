@@ -22,6 +22,7 @@ from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.strategies.torture import LEADER_FAULTS_NEED_NS
 lazy from harness.record.results import FaultResult
 lazy from reports.model import RunModel
+lazy from reports.paxos.leaders import traced_terms
 
 LEADER_FAULTS = ("kill", "pause", "stutter")
 AFTERMATH_NS = 500 * MILLISECOND
@@ -95,8 +96,6 @@ def _badly_timed(model: RunModel, fault: FaultResult, period: Period) -> Miss | 
 
 def _leader_at(model: RunModel, time_ns: int) -> str | None:
     """From the nodes' traces, and not from the nemesis, whose aim this checks. In a duel, the highest ballot leads."""
-    from reports.paxos.leaders import traced_terms
-
     terms = [term for term in traced_terms(model) if term.begin_ns <= time_ns <= term.end_ns]
     return max(terms, key=lambda term: term.ballot).agent if terms else None
 

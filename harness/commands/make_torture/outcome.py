@@ -17,9 +17,17 @@ from harness.record.store import LATEST
 from reports.text.log_warnings import logged_errors
 from reports.wording import count
 lazy from harness.campaigns.tally import CampaignResult
+lazy from harness.checkers.anomalies.causes import without_faults
+lazy from harness.failures.findings.finding import NEW
 lazy from harness.record.explanation import Explanation
 lazy from harness.record.results import Results
 lazy from harness.runs.result import RunResult
+lazy from reports.loading import load
+lazy from reports.model import violation_time_ns
+lazy from reports.pages.sections.outages import faults_around
+lazy from reports.text import failure
+lazy from reports.text.caveats import caveats_of
+lazy from reports.text.failure import statement
 
 PASSED = EXIT_CODES[Verdict.PASS]
 FAILED = EXIT_CODES[Verdict.FAIL]
@@ -96,8 +104,6 @@ def _measured_ns(results: Results) -> int:
 
 
 def outcome_of_run(title: str, run: RunResult) -> Outcome:
-    from reports.text import failure
-
     results = run.results
     outcome = Outcome(
         title,
@@ -133,10 +139,6 @@ def outcome_of_run(title: str, run: RunResult) -> Outcome:
 
 
 def outcome_of_campaign(title: str, campaign: CampaignResult) -> Outcome:
-    from harness.checkers.anomalies.causes import without_faults
-    from harness.failures.findings.finding import NEW
-    from reports.text.caveats import caveats_of
-
     outcome = Outcome(
         title,
         campaign.exit_code,
@@ -189,11 +191,6 @@ def add_evidence(outcome: Outcome) -> None:
 
     A shrunk run has other times and values. So its violation then replaces the sentence, and all lines tell of one run.
     """
-    from reports.loading import load
-    from reports.model import violation_time_ns
-    from reports.pages.sections.outages import faults_around
-    from reports.text.failure import statement
-
     if outcome.failure is None or not (outcome.failure / "results.json").is_file():
         return
     model = load(run_to_explain(outcome.failure))
@@ -244,8 +241,6 @@ def _replay(run: Path) -> str:
 
 
 def _excuse_warnings(result: Results | CampaignResult) -> list[str]:
-    from reports.text.caveats import caveats_of
-
     return [f"{row.example} ({row.frequency} {row.rule})" for row in caveats_of(result).warnings]
 
 

@@ -19,6 +19,8 @@ from harness.record.results import EXIT_CODES
 from harness.record.store import INDEX, store_of
 from harness.runs.checking import index_store
 from nemesis.faults import KINDS
+lazy from reports.figures.picture_header import without_header
+lazy from reports.pages.templating import render, write_shared_page
 
 PAGE = "summary.html"
 RECORD = "summary.json"
@@ -57,8 +59,6 @@ class _Record(msgspec.Struct):
 
 def write_summary(store: Path, outcomes: Sequence[Outcome], repeat: str, ended: str = "") -> Path:
     """Returns the page's path. Raises NotReplaced or OSError if it cannot be written."""
-    from reports.pages.templating import render, write_shared_page
-
     store.mkdir(parents=True, exist_ok=True)
     claim_marked(store / RECORD, _is_record, "--store")
     sections = [_section(outcome, store) for outcome in outcomes]
@@ -142,8 +142,6 @@ def _meaning(kind: str) -> str:
 
 def _plots(run: Path, store: Path) -> dict[str, _Plot]:
     """A missing or damaged picture is left out."""
-    from reports.figures.picture_header import without_header
-
     plots = {}
     for name in PLOTS:
         file = run / f"{name}.png"

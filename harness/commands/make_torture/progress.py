@@ -4,7 +4,8 @@ import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-lazy from rich.console import RenderableType
+lazy from rich.console import Group, RenderableType
+lazy from rich.text import Text
 
 from harness.commands.control_characters import one_line
 from harness.commands.display import View, can_redraw
@@ -24,9 +25,6 @@ class PartsView:
         return self.current.line()
 
     def frame(self, width: int) -> RenderableType:
-        from rich.console import Group
-        from rich.text import Text
-
         rows = []
         for outcome in self.finished:
             status = STATUSES[outcome.exit_code]

@@ -12,6 +12,8 @@ from itertools import chain
 from pathlib import Path
 from typing import NamedTuple
 
+lazy from rich.cells import cell_len, chop_cells
+
 from harness.commands.make_torture.leader_costs import LEADER_FAULTS, Cost, Miss
 from harness.commands.make_torture.outcome import ERROR, FAILED, INCONCLUSIVE, PASSED, Outcome, leading_outcome
 from harness.commands.output import MARKS, MAX_SENTENCE
@@ -338,8 +340,6 @@ def _paragraph(label: str, text: str, columns: int, max_rows: int) -> list[Line]
 
 def _wrapped(label: str, text: str, columns: int, max_rows: int) -> list[str]:
     """Wrap the text to at most ``max_rows`` rows. An ellipsis marks where it is cut."""
-    from rich.cells import cell_len, chop_cells
-
     plain = printed(" ".join(text.split()), MAX_SENTENCE)
     rows = wrapped_to(columns, label, plain).splitlines()
     rows = [piece for row in rows for piece in chop_cells(row, columns)]  # a word may be longer than a row
@@ -352,6 +352,4 @@ def _wrapped(label: str, text: str, columns: int, max_rows: int) -> list[str]:
 
 
 def _rows(line: Line, columns: int) -> int:
-    from rich.cells import cell_len
-
     return max(1, math.ceil(cell_len(line.text) / columns))

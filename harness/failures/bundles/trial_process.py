@@ -8,6 +8,12 @@ import msgspec
 from harness.errors import UserError
 from harness.failures.bundles.hiding import hide
 from harness.record.rows import Operation, read_rows
+lazy from harness.runs.bundle_file import FILES, unpack_into
+lazy from harness.runs.plan_file import read_plan
+lazy from harness.runs.run import record_run
+lazy from harness.system_kind import kind_for
+lazy from harness.systems.loading.plan_code import faults_and_checkers
+lazy from harness.systems.loading.user_code import loaded
 
 LOAD_NS = 500_000_000
 LOG_BYTES = 4096
@@ -54,13 +60,6 @@ def _run(request: Request, supplied: dict[str, bytes], scratch: Path) -> Outcome
     The nodes are restarted if the plan ends with a power cut.
     """
     # These may start threads, with which a process cannot enter a user namespace.
-    from harness.runs.bundle_file import FILES, unpack_into
-    from harness.runs.plan_file import read_plan
-    from harness.runs.run import record_run
-    from harness.system_kind import kind_for
-    from harness.systems.loading.plan_code import faults_and_checkers
-    from harness.systems.loading.user_code import loaded
-
     plan_file = unpack_into(Path(request.bundle), scratch / "unpacked")
     for name, data in supplied.items():
         file = scratch / "unpacked" / FILES / name

@@ -137,7 +137,7 @@ def _answer(request: Request) -> object:
         case requests.CheckServer():
             return server.check(request)
         case requests.FindBug():
-            from harness.paxos.meters import planted_bugs
+            from harness.paxos.meters import planted_bugs  # noqa: PLC0415 (an older revision may lack what it imports)
 
             return planted_bugs.missing(request)
         case requests.FindMistake():

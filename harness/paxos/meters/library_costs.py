@@ -182,7 +182,7 @@ def _send_load(cluster: Any, request: MeasureLibrary, meter: _Meter) -> tuple[li
 
 def _send_typed_calls(client: Any, number: int) -> list[int]:
     """They leave the state as large as it was. The last one raises an exception."""
-    from harness.paxos.meters.warehouse import NoSuchItem, Warehouse, item_for
+    from harness.paxos.meters.warehouse import NoSuchItem, Warehouse, item_for  # noqa: PLC0415 (it needs typed calls)
 
     commands = [
         (Warehouse.put, 0, item_for(number)),

@@ -56,7 +56,7 @@ def open_files() -> Counter[str]:
 
 def _remember_hosts() -> list[object]:
     """The list gets the objects whose methods start a node. They reach all that the agent keeps."""
-    from paxos_impl.node import Node
+    from paxos_impl.node import Node  # noqa: PLC0415 (``paxos_impl`` imports this module)
 
     hosts: list[object] = []
     start = Node.start

@@ -17,6 +17,7 @@ import msgspec
 from harness.paxos.mutation.pure_rules import pure_rule
 from paxos_impl.mutants.registry import Mutant
 from paxos_impl.parts import CORRECT
+lazy from harness.paxos.backends.simulated.trial_restarts import TrialRestarts
 
 
 class MethodCalls(msgspec.Struct, frozen=True):
@@ -100,8 +101,6 @@ def _differs(answer: Any, rule: Callable[..., Any], args: Any, options: Any) -> 
 @contextlib.contextmanager
 def counting(mutants: Sequence[Mutant]) -> Iterator[CallCounter]:
     """Replace the bugs' methods by counting wrappers, and restore them at the end."""
-    from harness.paxos.backends.simulated.trial_restarts import TrialRestarts
-
     methods = _methods(mutants)
     counter = CallCounter(methods, _rules(mutants), lambda: TrialRestarts.under_way)
     try:

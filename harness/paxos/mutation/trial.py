@@ -33,6 +33,10 @@ from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
 from paxos_impl.mutants.registry import DEPLOYMENTS, Mutant, MutantError, find, hash_of, plant
 from paxos_impl.parts import CORRECT, Parts
+lazy from harness.checkers.calls import pair
+lazy from harness.checkers.linearizability.check import check
+lazy from harness.checkers.recorded.linearizable import histories_of
+lazy from harness.paxos.backends.simulated.simulation import Simulation, rare_collections
 
 HANG_S = 60.0
 SEEDS_PER_TRIAL = 1_000_000
@@ -216,15 +220,11 @@ def common_deployments(mutants: Sequence[Mutant]) -> tuple[str, ...]:
 
 def first_violation(plan: Plan, parts: Parts, *, as_recorded: bool = False) -> tuple[Violation | None, int]:
     """The plan's first violation, and the events until then. ``as_recorded`` omits the simulator-only checks."""
-    from harness.paxos.backends.simulated.simulation import rare_collections
-
     with rare_collections():  # until the simulation is garbage, so that a single collection frees it
         return _first_violation(plan, parts, as_recorded=as_recorded)
 
 
 def _first_violation(plan: Plan, parts: Parts, *, as_recorded: bool) -> tuple[Violation | None, int]:
-    from harness.paxos.backends.simulated.simulation import Simulation
-
     simulation = None
     try:
         with time_limit(HANG_S):
@@ -246,11 +246,6 @@ def client_view(plan: Plan, parts: Parts) -> str:
 
     Empty if there is none, or if the bug keeps the run from ending.
     """
-    from harness.checkers.calls import pair
-    from harness.checkers.linearizability.check import check
-    from harness.checkers.recorded.linearizable import histories_of
-    from harness.paxos.backends.simulated.simulation import Simulation
-
     try:
         with time_limit(HANG_S):
             simulation = Simulation(plan, parts=parts)

@@ -60,6 +60,7 @@ from harness.record.unmasked_logs import private_directories
 from harness.systems import node_exec
 from nemesis.triggers.sites import SIGHTINGS_PER_MESSAGE, SiteWatcher
 from paxos_impl.ipc.seq_queue import SeqQueue
+lazy from harness.programs.boxes.switch import Switch
 
 CLIENTS = "clients"
 OUTPUT_BYTES = 1 << 20
@@ -278,8 +279,6 @@ class _Server:
         announcements: socket.socket | None,
         arrivals: socket.socket | None,
     ) -> int:
-        from harness.programs.boxes.switch import Switch
-
         addresses = {node_setup.address: number for number, node_setup in enumerate(self._setup.nodes)}
         control = SeqQueue.from_fd(os.dup(queue))
         localhost = SharedLocalhost(announcements) if announcements else None

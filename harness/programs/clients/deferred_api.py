@@ -3,24 +3,26 @@
 Functions such as ``harness.run`` need hundreds of modules. In virtual time, every system call of these imports is traced.
 """
 
-from importlib import import_module
+from types import LazyImportType
 from typing import Any
 
 import harness
 
+FUNCTIONS = ("add_known", "bundle", "check", "explain", "load", "replay", "retest", "run", "shrink", "simulate")
+
 
 class _Deferred:
-    def __init__(self, module: str, name: str) -> None:
-        self._module = module
+    def __init__(self, name: str, lazy_import: LazyImportType) -> None:
         self.__name__ = name
+        self._lazy_import = lazy_import
 
     def __call__(self, *arguments: Any, **options: Any) -> Any:
-        return getattr(import_module(self._module), self.__name__)(*arguments, **options)
+        return self._lazy_import.resolve()(*arguments, **options)
 
 
 def defer_api_functions() -> None:
     """From now on, this process imports each of them at its first call."""
-    for module, names in harness._EXPORTS.items():
-        if module.startswith("harness.api."):
-            for function in filter(str.islower, names):
-                vars(harness).setdefault(function, _Deferred(module, function))
+    names = vars(harness)
+    for name in FUNCTIONS:
+        if isinstance(names[name], LazyImportType):
+            names[name] = _Deferred(name, names[name])

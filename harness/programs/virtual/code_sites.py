@@ -32,6 +32,7 @@ from nemesis.plan import Plan
 from nemesis.plan.reproducer import SourceLine
 from nemesis.triggers import event_of
 from nemesis.triggers.sites import CODE, LINE
+lazy from harness.programs.lines import binaries
 lazy from harness.programs.virtual.remote import RemoteBreakpoints
 
 MAX_TABLES = 200
@@ -261,8 +262,6 @@ def _read(binary: Binary, tracer_root: Path, own: OwnCode) -> LineTable | None:
     program = binary.program
     if not own.include and not own.has_program(program):
         return None
-    from harness.programs.lines import binaries  # slow to import, and not needed for interpreters
-
     with suppress(OSError):  # a program may be executable and yet not readable
         if binary.path == binary.program:
             if own.has_program(program):

@@ -134,8 +134,6 @@ def stop_launchers(keep: int = 0) -> None:
 
 def remote_simulation(send: Callable[[Request], Any]) -> RemoteSimulation:
     """Return the tracer's interface. Each of its methods passes a request to ``send``."""
-    from harness.programs.virtual.remote import RemoteSimulation  # it can be imported only on Linux
-
     return RemoteSimulation(send)
 
 

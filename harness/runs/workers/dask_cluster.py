@@ -16,6 +16,8 @@ from concurrent.futures import BrokenExecutor, Executor, Future, InvalidStateErr
 from contextlib import suppress
 from typing import Any
 
+lazy from distributed import KilledWorker
+
 from harness.errors import UserError, WorkersUnusable
 from harness.runs.workers.deadline import seconds_left
 from harness.runs.workers.worker import WorkerDied
@@ -36,7 +38,7 @@ class DaskExecutor(Executor):
 
     def __init__(self, address: str) -> None:
         try:
-            from distributed import Client
+            from distributed import Client  # noqa: PLC0415 (it is optional, and its absence gets a message)
         except ImportError as error:
             raise UserError("--cluster needs Dask: pip install distributed") from error
         # Dask logs whole tracebacks for errors that are reported here in one sentence.
@@ -105,8 +107,6 @@ class DaskExecutor(Executor):
         return local
 
     def _copy_outcome[Result](self, remote: Future[Result], local: Future[Result]) -> None:
-        from distributed import KilledWorker
-
         self._calls.discard(local)
         with suppress(InvalidStateError):  # it has failed meanwhile
             if remote.cancelled():

@@ -2,6 +2,8 @@
 
 from typing import Any, ClassVar
 
+lazy import pymysql
+
 from harness.systems.system import Cluster, Node, System
 
 PORT = 3306
@@ -49,8 +51,6 @@ class MariaDB(System):
 
 class Client:
     def __init__(self, address: str) -> None:
-        import pymysql
-
         self._connection: Any = pymysql.connect(
             host=address,
             port=PORT,

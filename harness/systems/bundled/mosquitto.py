@@ -6,6 +6,9 @@ A register is a retained message; a write waits for its acknowledgement.
 import threading
 from typing import Any, ClassVar
 
+lazy from paho.mqtt.client import Client as Paho
+lazy from paho.mqtt.enums import CallbackAPIVersion
+
 from harness.systems.system import Cluster, Node, System
 
 PORT = 1883
@@ -37,9 +40,6 @@ class Mosquitto(System):
 
 class Client:
     def __init__(self, address: str) -> None:
-        from paho.mqtt.client import Client as Paho
-        from paho.mqtt.enums import CallbackAPIVersion
-
         self._paho = Paho(CallbackAPIVersion.VERSION2, reconnect_on_failure=False)
         self._ended = threading.Event()
         self._found: str | None = None

@@ -27,6 +27,9 @@ import time
 from contextlib import suppress
 from typing import Any, ClassVar, NamedTuple
 
+lazy import paxos.sim
+lazy from paxos.messages import ClientRequestMsg
+
 PORT = 7000
 PEERS = 7001
 PATIENCE_S = 3.0
@@ -125,8 +128,6 @@ class _Agents:
     """The processes and Queues of one node, wired as in ``paxos.sim.System``. An agent that dies is started again."""
 
     def __init__(self, own: int, addresses: list[str]) -> None:
-        import paxos.sim
-
         class Proposer(paxos.Proposer):  # type: ignore[misc]
             """Lets a request name its instance."""
 
@@ -171,8 +172,6 @@ class _Agents:
             self.decided.log_result(*self._logger.queue.get())
 
     def request(self, proposer: int, value: str, instance: int | None = None) -> None:
-        from paxos.messages import ClientRequestMsg
-
         message = ClientRequestMsg(None, value)
         message.instance = instance
         self._queues.send(proposer, message)

@@ -14,6 +14,7 @@ from harness.systems.settings import OneOf
 from harness.systems.system import Cluster, Node, Refused, System
 from paxos_impl import Admin, KeyValueStore, NotExecuted, StateMachine, connect, restore
 from paxos_impl import Client as LibraryClient
+lazy from harness.programs.servers.specifications.machines import operation_names
 
 PORT = 7000
 TIMEOUT_S = 1.5
@@ -155,10 +156,6 @@ class _TypedClient:
     """Has a method for each command of the machine. Its annotations convert the arguments and the result."""
 
     def __init__(self, node: Node, cluster: Cluster, machine: type[StateMachine], timeout_s: float) -> None:
-        from harness.programs.servers.specifications.machines import (
-            operation_names,  # the key-value store does not need it
-        )
-
         client = connect(_addresses(node, cluster), secret=SECRET, timeout_s=timeout_s, machine=machine)
         self.close = client.close
         for command, name in operation_names(machine).items():

@@ -3,6 +3,8 @@
 from pathlib import Path
 from typing import Any, ClassVar
 
+lazy import psycopg
+
 from harness.systems.programs import find_program, search_path
 from harness.systems.system import Cluster, Node, Refused, System
 
@@ -125,8 +127,6 @@ class PrimaryClient(Client):
 
 
 def _connected(address: str) -> Any:
-    import psycopg
-
     return psycopg.connect(
         host=address, port=PORT, user="torture", dbname="postgres", autocommit=True, connect_timeout=3
     )

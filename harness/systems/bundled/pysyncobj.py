@@ -8,6 +8,9 @@ import json
 import socketserver
 import sys
 from typing import Any, ClassVar
+lazy import zlib
+
+lazy from pysyncobj import SyncObj, SyncObjConf, SyncObjConsumer, replicated
 
 PORT = 7000
 PEERS = 7001
@@ -55,8 +58,6 @@ class _Admin:
         return sorted({self._address, *partners})
 
     def digest(self) -> str:
-        import zlib  # an import at the start would change the digests of stored runs
-
         items = sorted(self._store.held.copy().items())
         members = self.members()
         checksum = zlib.crc32(repr((items, members)).encode())
@@ -76,8 +77,6 @@ class _Admin:
 
 
 def _new_store() -> Any:
-    from pysyncobj import SyncObjConsumer, replicated
-
     class Store(SyncObjConsumer):  # type: ignore[misc]
         def __init__(self) -> None:
             super().__init__()  # snapshots omit the attributes that are set before this
@@ -106,8 +105,6 @@ def _new_store() -> Any:
 
 
 def serve(own: str, journal: str, *others: str) -> None:
-    from pysyncobj import SyncObj, SyncObjConf
-
     flags = [word for word in others if word.startswith("--")]
     partners = [f"{peer}:{PEERS}" for peer in others if peer != own and peer not in flags]
     # The library truncates its journal after each snapshot, so that must be stored too.

@@ -7,6 +7,8 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any, ClassVar
 
+lazy import pika
+
 from harness.systems.programs import find_program
 from harness.systems.system import Cluster, Node, System
 
@@ -95,8 +97,6 @@ class RabbitMQ(System):
 
 class Client:
     def __init__(self, address: str, kind: dict[str, Any], delivery_mode: int) -> None:
-        import pika
-
         self._kind = kind
         self._delivery_mode = delivery_mode
         self._connection = pika.BlockingConnection(
@@ -119,8 +119,6 @@ class Client:
 
         Raises UnroutableError or NackError if the broker refuses it.
         """
-        import pika
-
         self.declare(queue)
         properties = pika.BasicProperties(delivery_mode=self._delivery_mode)
         self._channel.basic_publish("", queue, value.encode(), properties, mandatory=True)

@@ -4,6 +4,8 @@ import secrets
 from contextlib import closing, suppress
 from typing import Any, ClassVar
 
+lazy import redis
+
 from harness.systems.bundled.tcp_client import TcpClient
 from harness.systems.settings import Between, OneOf
 from harness.systems.system import Cluster, Node, Refused, System
@@ -236,8 +238,6 @@ class RepeatingClient(Client):
     """Increments counters through redis-py, with its default settings except for a timeout of half a second."""
 
     def __init__(self, master: str) -> None:
-        import redis
-
         if int(redis.__version__.partition(".")[0]) < REPEATS_SINCE:
             raise RuntimeError(
                 f"redis-py {redis.__version__} does not retry automatically: pip install --upgrade redis"

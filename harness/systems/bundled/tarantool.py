@@ -5,6 +5,8 @@ Clients use its Python package.
 
 from typing import Any, ClassVar
 
+lazy import tarantool
+
 from harness.systems.system import Cluster, Node, System
 
 PORT = 3301
@@ -51,8 +53,6 @@ end)
 
 class Client:
     def __init__(self, address: str) -> None:
-        import tarantool
-
         self._connection: Any = tarantool.Connection(
             address, PORT, socket_timeout=3, reconnect_max_attempts=0, connection_timeout=3
         )

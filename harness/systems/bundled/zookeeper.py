@@ -6,6 +6,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, ClassVar
 
+lazy from kazoo.client import KazooClient
+lazy from kazoo.exceptions import BadVersionError, NodeExistsError, NoNodeError
+
 from harness.systems.programs import find_program
 from harness.systems.settings import OneOf
 from harness.systems.system import Cluster, Node, System
@@ -113,8 +116,6 @@ class Client:
     """Each request is tried once: kazoo's own retries are off."""
 
     def __init__(self, address: str, *, sync: bool, write_first: bool = False) -> None:
-        from kazoo.client import KazooClient
-
         self._sync = sync
         self._write_first = write_first
         never = {"max_tries": 0}
@@ -133,8 +134,6 @@ class Client:
         return self._get(key)[0]
 
     def write(self, key: str, value: str) -> None:
-        from kazoo.exceptions import NodeExistsError, NoNodeError
-
         while True:
             try:
                 self._zoo.set(f"/{key}", value.encode())
@@ -148,8 +147,6 @@ class Client:
                 continue
 
     def cas(self, key: str, expected: str | None, new: str) -> tuple[bool, str | None]:
-        from kazoo.exceptions import BadVersionError, NodeExistsError
-
         while True:
             found, version = self._get(key)
             if found != expected:
@@ -169,8 +166,6 @@ class Client:
         return (stat.mzxid, value) if value else None
 
     def vwrite(self, key: str, value: str) -> int:
-        from kazoo.exceptions import NodeExistsError, NoNodeError
-
         while True:
             with suppress(NoNodeError):
                 return int(self._zoo.set(f"/{key}", value.encode()).mzxid)
@@ -178,8 +173,6 @@ class Client:
                 return self._create(key, value)
 
     def vcas(self, key: str, version: int | None, value: str) -> int | None:
-        from kazoo.exceptions import BadVersionError, NodeExistsError
-
         while True:
             found, stat = self._get_with_stat(key)
             current = stat.mzxid if found else None
@@ -203,8 +196,6 @@ class Client:
         return value, -1 if stat is None else stat.version
 
     def _get_with_stat(self, key: str) -> tuple[str | None, Any]:
-        from kazoo.exceptions import NoNodeError
-
         if self._write_first:
             self.write("before-read", "")
         try:

@@ -40,6 +40,7 @@ from harness.systems.validation.member_types import unusable_values
 from harness.workloads.specified.loading import is_state_machine
 from nemesis.plan import SystemUsed
 from nemesis.suggest import did_you_mean
+lazy from harness.systems.bundled.paxos_server import server_of
 
 FOLDER = Path(__file__).parents[1] / "bundled"
 BUNDLED = (
@@ -337,8 +338,6 @@ def _class_of(module: ModuleType, file: Path, class_name: str) -> type[System]:
         which = " or ".join(f"--system {file}:{name}" for name in names)
         raise SystemMistake(f"{file} defines {len(names)} systems; choose one: {which}")
     if names[0] in machines:
-        from harness.systems.bundled.paxos_server import server_of  # other systems must not load the library
-
         return server_of(machines[names[0]])
     _must_be_complete(own[names[0]], file)
     return own[names[0]]

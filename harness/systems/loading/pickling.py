@@ -11,6 +11,8 @@ import sys
 from pathlib import Path
 from typing import Any
 
+lazy import cloudpickle
+
 from harness.errors import UserError
 from harness.record.redaction.arguments import concealed_arguments
 from harness.record.redaction.masking import reveal
@@ -60,8 +62,6 @@ def _is_loadable(kind: type[System], file: Path) -> bool:
 
 def to_pickle(value: Any) -> str:
     """Pickle an object, class or function with the code of its module, and without secrets. Raises UserError."""
-    import cloudpickle
-
     owner: Any = value if inspect.isclass(value) or inspect.isfunction(value) else type(value)
     module = inspect.getmodule(owner)
     by_value = module is not None and module.__name__ != "__main__" and not module.__name__.startswith("harness.")

@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any, NamedTuple
 
+lazy import cloudpickle
+
 from harness.systems.system import System
 
 _Key = tuple[int, str]
@@ -76,7 +78,5 @@ def _pickled(value: object) -> bytes:
     with suppress(Exception):
         return pickle.dumps(value)
     with suppress(Exception):
-        import cloudpickle
-
         return bytes(cloudpickle.dumps(value))
     return b""

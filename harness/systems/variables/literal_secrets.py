@@ -20,6 +20,7 @@ from harness.record.redaction.credentials import (
     unused_name,
 )
 from harness.systems.variables.interpolation import escaped, references
+lazy from harness.programs.servers.containers.compose.document import read_documents
 
 PREFIX = "COMPOSE_"
 _FILLER = "\x01"
@@ -66,10 +67,6 @@ class LiteralSecrets:
 
 def read_secret(file: Path, label: str, variable: str) -> str:
     """Raises UserError."""
-    from harness.programs.servers.containers.compose.document import (
-        read_documents,  # few systems need YAML, which is slow to import
-    )
-
     secrets = _labelled_secrets(read_documents(file)) if file.is_file() else {}
     if label not in secrets:
         raise UserError(

@@ -5,6 +5,7 @@ from harness.workloads.specified.calls import SPECIFICATION_ATTRIBUTE
 from harness.workloads.specified.declarations import Specification
 from harness.workloads.workload import Workload
 lazy from harness.programs.servers.specifications.description import Description, describe
+lazy from harness.programs.servers.specifications.machines import MachineWorkload, describe_machine
 lazy from harness.programs.servers.specifications.workload import workload_of
 
 WORKLOAD_BASES = (Workload, Specification)
@@ -19,8 +20,6 @@ def is_state_machine(value: object) -> bool:
 def load_workload(name: str) -> type[Workload]:
     """The user's workload, or the one for the user's specification. Raises UserError."""
     if is_state_machine(machine := named_class(name)):
-        from harness.programs.servers.specifications.machines import MachineWorkload
-
         full_name = f"{file_of(name)}:{machine.__name__}"
         return workload_of(load_description(name), full_name, MachineWorkload)
     class_ = load_class(name, WORKLOAD_BASES, "a workload or a specification")
@@ -33,7 +32,5 @@ def load_description(model_name: str) -> Description:
     """``model_name``: the ``model`` of a specification's workload. Raises UserError."""
     name = model_name.removesuffix(SPECIFICATION_ATTRIBUTE)
     if is_state_machine(machine := named_class(name)):
-        from harness.programs.servers.specifications.machines import describe_machine
-
         return describe_machine(machine)
     return describe(load_class(name, Specification, "a specification"))

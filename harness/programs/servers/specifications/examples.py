@@ -13,9 +13,13 @@ from functools import lru_cache
 from types import UnionType
 from typing import Any
 
+lazy import hypothesis
+lazy from hypothesis import strategies
+
 from harness.errors import UserError
 from harness.programs.servers.specifications.description import Description, Drawn, Operation, Parameter
 from harness.workloads.specified.values import encode, init_arguments
+lazy from harness.programs.servers.specifications.typed_examples import strategy_for_type
 
 Examples = dict[str, list[Any]]
 """``operation.parameter`` -> encoded values."""
@@ -42,10 +46,6 @@ def examples_for(description: Description, seed: int, stored: Examples | None = 
 
 @lru_cache(maxsize=1024)
 def _draw(description: Description, operation_name: str, parameter_name: str, seed: int) -> list[Any]:
-    import hypothesis  # slow, and most runs do not need it
-
-    from harness.programs.servers.specifications.typed_examples import strategy_for_type
-
     operation = description.operations[operation_name]
     parameter = next(one for one in operation.parameters if one.name == parameter_name)
     assert isinstance(parameter.source, Drawn)
@@ -112,8 +112,6 @@ def _without_constants_of_the_harness() -> Iterator[None]:
 
 def _strategy_for(annotation: Any) -> Any:
     """Ordinary values of the type. Hypothesis would choose extreme ones, which test a parser rather than a protocol."""
-    from hypothesis import strategies
-
     words = strategies.sampled_from("abcde")
     ordinary: dict[Any, Any] = {
         int: strategies.integers(0, 9),
