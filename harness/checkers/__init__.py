@@ -1,0 +1,1 @@
+"""The checks that any system gets, such as ``agreement.py`` and ``linearizability/``. ``properties.py`` decides the verdict."""

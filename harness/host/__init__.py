@@ -1,1 +1,1 @@
-"""Starts the processes of a run. This package depends on nothing else in the project."""
+"""The machine that the harness runs on: its files, processes and system calls."""

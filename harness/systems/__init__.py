@@ -3,6 +3,7 @@
 * ``loading/`` finds a system, reads its hooks, and stores it in a plan.
 * ``validation/`` refuses or warns of the mistakes in it.
 * ``launching/`` derives what each node runs, and where.
-* ``containers/`` reads images and Compose files, and ``from_compose/`` writes a system file for a Compose project.
+* ``own_code/`` makes every call into a user's fault, check or hook.
+* ``root_files/`` and ``variables/`` resolve a node's root file system and its variables.
 * ``bundled/`` has the systems that ``--system NAME`` selects.
 """

@@ -1,0 +1,1 @@
+"""What the clients do: the bundled workloads, and the base class of your own."""

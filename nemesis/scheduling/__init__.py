@@ -3,7 +3,7 @@
     Scheduler                       begins and heals faults at their times and triggers; the simulator needs no more
       ChainedScheduler              also waits for other faults, failovers, verifications and ``episodes/``
         RetryingScheduler           also postpones, extends and repeats a generated fault until it takes effect
-        GrowingPlanScheduler        also accepts new faults during the run, which ``strategies/storm/`` generates
+        GrowingPlanScheduler        also accepts new faults during the run, which a storm generates
 
 The first two run a plan as it is written, and so replay the plans that the last two leave behind.
 """

@@ -1,0 +1,1 @@
+"""Runs one agent in a process: its event loop, its files and its queues."""

@@ -99,7 +99,7 @@ def test_pages_named_in_the_source_exist() -> None:
 def test_architecture_page_lists_every_package() -> None:
     text = (DOCS / "internals/architecture.md").read_text(encoding="utf-8")
     folders = {path.parent.name for path in (DOCS.parent / "harness").glob("*/__init__.py")}
-    assert {name for name in folders if f"`harness/{name}/`" not in text} == set()
+    assert {name for name in folders if f" {name}/ " not in text} == set()
 
 
 def test_architecture_page_names_code_where_it_is_defined() -> None:

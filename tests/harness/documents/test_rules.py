@@ -20,7 +20,7 @@ FAMILIES = {
     "checkers/linearizability/": "linearizability",
     "checkers/transactions/": "linearizability",
     "checkers/consistency/": "consistency",
-    "checkers/histories/etcd": "etcd",
+    "foreign/histories/etcd": "etcd",
 }
 """The family that is put before the short ids of these files."""
 NEVER_VIOLATED = {"budget", "two-models", "types", "unknown"}

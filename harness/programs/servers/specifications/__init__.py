@@ -1,9 +1,8 @@
-"""Turns a user's ``Specification`` into a workload. ``checkers/linearizability/specified`` turns it into a model.
+"""Turns a user's ``Specification`` into a workload. ``checking/`` turns it into a model.
 
-declarations.py  what the user writes: ``Specification``, ``@operation``, ``@invariant`` and the sources of arguments
+What the user writes, and how the record holds it, is in ``harness/workloads/specified/``.
+
 description.py   the class, read and validated
-values.py        arguments and results as the record holds them
-calls.py         how a call is named in the record, and printed
 execution.py     runs one operation on an instance
 states.py        copies and compares instances
 examples.py      values from Hypothesis strategies, which the plan stores
@@ -16,5 +15,4 @@ mistakes.py      finds the mistakes that show in such a run
 repeatability.py finds out why it is not deterministic
 workload.py      the ``Workload``
 machines.py      reads a state machine of the library as its own specification
-loading.py       finds a specification by its name
 """
