@@ -33,6 +33,7 @@ from harness.record.outage_causes import LABELS, Cause
 from harness.record.periods import Period
 from harness.record.results import FaultResult
 from harness.record.service_level import ServiceLevel
+from harness.text.plurals import count
 from harness.text.times import span
 from reports.figures.lanes import Bar, Lane, labelled_extent_ns, node_lanes, shaded, timeline_lanes
 from reports.figures.palette import (
@@ -53,7 +54,7 @@ from reports.figures.palette import (
 from reports.figures.picture_header import HEADER_ROWS
 from reports.model import OUTCOME_WORDS, OUTCOMES, SERIES_WORDS, RunModel, kind_label
 from reports.statistics import Floats, nearest_rank, windowed_counts, windowed_quantiles
-from reports.wording import ascii_shown, count, share
+from reports.wording import ascii_shown, share
 
 DPI = 110
 COLOURS = 256

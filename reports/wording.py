@@ -1,4 +1,4 @@
-"""Formats counts and untrusted values for reports.
+"""Formats shares and untrusted values for reports.
 
 Keys, values and error texts are whatever a client or a faulty system wrote: markup, control characters, text that runs
 from right to left, megabytes. ``shown`` makes any of them one harmless line; callers must still escape it for HTML, XML
@@ -60,14 +60,6 @@ def _visible(character: str) -> str:
     if unicodedata.category(character) in _HIDDEN:
         return character.encode("unicode_escape").decode()
     return character
-
-
-def count(number: float | None, noun: str = "") -> str:
-    """``1,024 operations``, ``1 operation``; the noun is given in the singular."""
-    text = "—" if number is None else f"{number:,.0f}"
-    if not noun:
-        return text
-    return f"{text} {noun}" if number == 1 else f"{text} {noun}s"
 
 
 def share(number: float | None) -> str:

@@ -54,10 +54,10 @@ from harness.runs.plan_file import plan_path
 from harness.runs.workers.deadline import OutOfTime, deadline, seconds_left
 from harness.runs.workers.interrupt import interruptible, note_interrupt
 from harness.runs.workers.pool import WorkerDied, call_within_deadline
+from harness.text.plurals import count
 from harness.text.times import planned_span
 from nemesis.plan import Plan, members
 from nemesis.plan.reproducer import Symptom
-from reports.wording import count
 lazy from harness.programs.virtual.inspection import Inspection, inspecting
 
 SHRINK_S = 120.0

@@ -38,6 +38,7 @@ from harness.systems.loading.hooks import (
 from harness.systems.system import System
 from harness.systems.validation.member_checks import misspelt_hooks
 from harness.text.abridging import abridged
+from harness.text.plurals import count
 from nemesis.backend_interface import Evidence
 from nemesis.faults.clock_dates import CERTIFICATE_DATE, certificate_advice
 
@@ -202,7 +203,7 @@ class SetUp:
             return []
         size = len(self.backend.cluster.nodes)
         return [
-            f"this run has {size} node{'s' if size > 1 else ''} instead of the usual {default_nodes(self.system)}; "
+            f"this run has {count(size, 'node')} instead of the usual {default_nodes(self.system)}; "
             f"if your system does not support that, remove {size} from cluster_sizes"
         ]
 

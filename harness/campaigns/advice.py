@@ -13,11 +13,11 @@ from harness.systems.loading.from_plan import is_bundled, named_system, system_o
 from harness.systems.loading.hooks import cluster_sizes, other_sizes, roles_of, trusted_names
 from harness.systems.settings import Between
 from harness.systems.system import System, defines_digest, defines_leader, offers, replaces_nodes
+from harness.text.plurals import count
 from nemesis.plan import Plan
 from nemesis.search_memory.memory import SHORTENED, Memory
 from nemesis.tolerance.excluded_faults import ruled_out
 from nemesis.triggers.sites import FILE
-from reports.wording import count
 lazy from harness.programs.servers.storm.effects import STATE_WORDS, never_seen
 lazy from harness.programs.servers.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
 

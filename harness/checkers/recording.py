@@ -18,6 +18,7 @@ from harness.record.log_lines import LogLine
 from harness.record.results import Coverage, Violation
 from harness.record.rows import FaultEvent, client_name, joint_evidence, with_final_restart
 from harness.text.lists import joined
+from harness.text.plurals import plural
 from harness.text.times import instant
 from harness.workloads.specified import calls
 from nemesis.faults.custom import CUSTOM
@@ -148,7 +149,7 @@ class InjectedFault(msgspec.Struct, frozen=True):
         if len(self.groups) > 1:
             small, *others = sorted(self.groups, key=len)
             rest = joined([node for group in others for node in group])
-            return f"{joined(small)} {'was' if len(small) == 1 else 'were'} partitioned from {rest}"
+            return f"{joined(small)} {plural(len(small), 'was', 'were')} partitioned from {rest}"
         if self.kind == "partition":
             links = f"the links of {who}" if who else "some links"
             return f"{links} were partly cut"

@@ -41,6 +41,7 @@ from harness.record.results import (
 from harness.record.rows import RecordedRun
 from harness.system_kind import kind_for
 from harness.systems.loading.from_plan import system_title
+from harness.text.plurals import plural
 from nemesis.faults import Fault
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan
@@ -204,7 +205,7 @@ def sentence(
     if verdict is Verdict.PASS:
         ok = sum(call.type == "ok" for call in calls)
         if steps:
-            played = "one step" if steps == 1 else f"{steps:,} steps"
+            played = plural(steps, "one step", f"{steps:,} steps")
             return f"{_passed(checks)}: {ok:,} operations succeeded in {played} without a clock."
         conditions = _effective(faults) + failovers.mention(checks)
         return f"{_passed(checks)}: {ok:,} operations succeeded under {conditions}."
@@ -238,7 +239,7 @@ def _agreement_sentence(checks: Sequence[CheckResult], faults: Sequence[FaultRes
     stats = next((check.stats for check in made if "fault_model" in check.stats), None)
     if stats is None:
         return ""
-    instances = "one instance" if stats["compared"] == 1 else f"{stats['compared']:,} instances"
+    instances = plural(stats["compared"], "one instance", f"{stats['compared']:,} instances")
     agreed = f"{_passed(checks)}: the learners agreed on {instances} under {_effective(faults)}."
     return agreed + mention_of_model(stats["fault_model"])
 

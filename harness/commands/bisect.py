@@ -19,7 +19,8 @@ from harness.commands.output import MAX_SENTENCE, emit_result, print_headline, p
 from harness.commands.progress import Terminal
 from harness.commands.wrapping import wrapped
 from harness.errors import UserError
-from reports.wording import count, shown
+from harness.text.plurals import count
+from reports.wording import shown
 lazy from harness.paxos.gate import bisecting as paxos
 lazy from harness.record.results import SHRUNK_PLAN
 lazy from harness.regression.bisecting import systems

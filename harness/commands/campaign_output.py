@@ -20,10 +20,11 @@ from harness.commands.run_output import (
 from harness.commands.wrapping import terminal_columns, wrapped, wrapped_step
 from harness.failures.findings.finding import NEW, NOT_CONFIRMED, STEP_IS_GONE, Finding
 from harness.record.results import Verdict
+from harness.text.plurals import count
 from reports.formats.findings import current_explanation, current_steps, description, headline, missing_explanation
 from reports.text.caveats import caveats_of, situations_as_json
 from reports.text.explanation import abridged
-from reports.wording import count, printed, shown
+from reports.wording import printed, shown
 
 MAX_FINDINGS_SHOWN = 10
 LONGER_SEARCHES = {"10m": 600, "1h": 3600, "8h": math.inf}

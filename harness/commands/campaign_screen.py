@@ -22,6 +22,7 @@ from harness.failures.findings.finding import Finding
 from harness.record.excuses import RULES
 from harness.record.results import Verdict
 from harness.text.lists import joined
+from harness.text.plurals import count
 from harness.text.times import span
 from nemesis.faults import Trait, kinds_with
 from nemesis.plan.clockless_steps import TIMED_RUNS
@@ -32,7 +33,6 @@ from reports.pages.sections.line_coverage import summary_line
 from reports.pages.sections.sites import reached
 from reports.text.caveats import caveats_of, faults_not_tried
 from reports.text.log_warnings import logged_errors
-from reports.wording import count
 
 PASS_ROWS = 12
 """The PASS of a user's Paxos takes as many rows as it needs."""

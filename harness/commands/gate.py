@@ -46,7 +46,7 @@ lazy from harness.regression.system.tally import Violated
 lazy from harness.regression.system_plans import DURATION_NS, default_files, write_system_plans
 lazy from harness.runs.system_plan import PlanOptions, base_plan, run_name, system_used
 lazy from harness.systems.loading.find import DEFAULT_SYSTEM
-lazy from reports.wording import count
+lazy from harness.text.plurals import count
 
 BUDGET_S = 170.0
 """Without --budget, this sizes the search and the tests. The costs take the time that they need."""

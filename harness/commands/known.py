@@ -9,7 +9,8 @@ from harness.commands.options import PATH, json_option, trust_option
 from harness.commands.output import MAX_SENTENCE, emit_result, print_warnings
 from harness.commands.progress import Terminal
 from harness.commands.wrapping import wrapped
-from reports.wording import count, shown
+from harness.text.plurals import count
+from reports.wording import shown
 lazy from harness.api.retesting import add_known
 lazy from harness.failures.findings.known import broad_entry_warnings, read_known
 

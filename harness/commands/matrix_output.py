@@ -20,9 +20,9 @@ from harness.paxos.mutation.aim import strategy_for
 from harness.paxos.mutation.matrix import Round
 from harness.paxos.mutation.summary import MatrixResult, MatrixRow
 from harness.paxos.mutation.trial import Trial, common_deployments, is_equivalent
+from harness.text.plurals import count
 from harness.text.times import clock
 from paxos_impl.mutants.registry import find
-from reports.wording import count
 
 PLAIN_EVERY_S = 10.0
 FEW_TRIALS = 100

@@ -16,7 +16,7 @@ from harness.devtools.known_bugs.state import State, forget, read_lines
 from harness.devtools.known_bugs.trial import installed_version
 from harness.devtools.markdown import write_document
 from harness.record import state_file
-from reports.wording import count
+from harness.text.plurals import count
 
 STATE = Path("docs/real-bugs.jsonl")
 DOCUMENT = Path("docs/internals/real-bugs.md")

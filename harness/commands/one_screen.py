@@ -7,7 +7,8 @@ import click
 
 from harness.commands.output import MAX_SENTENCE, print_styled
 from harness.commands.wrapping import wrapped_to
-from reports.wording import count, printed
+from harness.text.plurals import count
+from reports.wording import printed
 
 ROWS = 20
 """A screen of 24 rows also holds the command, its first message and the next prompt."""

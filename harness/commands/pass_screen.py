@@ -15,6 +15,7 @@ from harness.commands.wrapping import wrapped_to
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import CheckResult, Results, Verdict
 from harness.text.lists import joined
+from harness.text.plurals import count
 from harness.text.times import span
 from nemesis.faults import KINDS
 from nemesis.wording.injected_faults import noun, plain_noun
@@ -31,7 +32,7 @@ from reports.text.caveats import (
     situation_rows,
     skipped_checks,
 )
-from reports.wording import count, printed, share
+from reports.wording import printed, share
 
 BOOKKEEPING_CHECKS = ("record", "set-up", "evidence")
 MAIN_CHECKS = ("agreement", "durability", "linearizability", "crashes", "recovery", "liveness", "availability")

@@ -15,8 +15,8 @@ from harness.commands.progress_views import LONGEST_BAR, BusyView, CampaignView,
 from harness.commands.wrapping import wrapped
 from harness.failures.reproducing.plan_size import size_of, unit_of
 from harness.systems.loading.from_plan import named_system
+from harness.text.plurals import count
 from harness.text.times import planned_span
-from reports.wording import count
 lazy from harness.campaigns.tally import CampaignState
 lazy from harness.failures.findings.finding import Finding
 lazy from harness.runs.progress import Status

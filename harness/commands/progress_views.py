@@ -16,6 +16,7 @@ lazy from rich.text import Text
 
 from harness.commands.control_characters import one_line
 from harness.runs.progress import PHASES
+from harness.text.plurals import count
 from harness.text.times import clock
 
 if TYPE_CHECKING:  # a dataclass would load a lazy import of a field's type
@@ -195,10 +196,10 @@ class CampaignView:
     def _runs(self) -> str:
         if self.max_runs is not None:
             return f"{self.runs}/{self.max_runs} runs"
-        return "1 run" if self.runs == 1 else f"{self.runs:,} runs"
+        return count(self.runs, "run")
 
     def _outcomes(self) -> list[str]:
-        failures = "1 failure" if self.failures == 1 else f"{self.failures:,} failures"
+        failures = count(self.failures, "failure")
         return [failures, *(f"{number} {verdict.lower()}" for verdict, number in self.undecided.items())]
 
     def _side_work(self) -> list[str]:

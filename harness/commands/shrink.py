@@ -29,7 +29,8 @@ from harness.commands.wrapping import wrapped, wrapped_step
 from harness.failures.reproducing.plan_size import unit_of
 from harness.record.explanation import Explanation, read_explanation
 from harness.record.results import EXIT_INTERRUPTED
-from reports.wording import count, shown
+from harness.text.plurals import count
+from reports.wording import shown
 lazy from harness.api.reproducing import shrink
 lazy from harness.commands.run_output import print_explanation
 lazy from harness.failures.reproducing.runner import runner_for

@@ -6,6 +6,7 @@ from typing import Any
 from harness.record.excuses import BROKEN_DEPENDENCY, DATA_ELSEWHERE, UNCONFIRMED_IMAGE, WITHHELD, suspicion
 from harness.record.properties import seldom_checked
 from harness.text.planted_bug import with_planted_bug
+from harness.text.plurals import count, plural
 
 RUNNING = "running"
 KILLED = "killed"
@@ -32,7 +33,7 @@ def campaign_sentence(campaign: Any) -> str:
 
 
 def _outcome_in_words(campaign: Any) -> str:
-    runs = "1 run" if campaign.runs == 1 else f"{campaign.runs:,} runs"
+    runs = count(campaign.runs, "run")
     words = {"ERROR": "ended in an error", "INCONCLUSIVE": "inconclusive"}
     others = "".join(f"; {group.count:,} {words[group.rule]}" for group in campaign.undecided)
     if campaign.untested:
@@ -50,7 +51,7 @@ def _outcome_in_words(campaign: Any) -> str:
     if doubt:
         return f"{prefix}{runs}; {doubt}{others}"
     if images := _unconfirmed(campaign):
-        tests = "a crash test" if images == 1 else f"{images:,} crash tests"
+        tests = plural(images, "a crash test", f"{images:,} crash tests")
         return f"{prefix}{runs}; {tests} broke a rule, but no plan has repeated that{others}"
     if campaign.trouble:
         return f"ended after {runs} without a violation: {campaign.trouble}"
@@ -94,5 +95,5 @@ def _counted_findings(campaign: Any) -> str:
     """Such as "1 new finding, 1 fixed, 2 known"."""
     labels = Counter(finding.label for finding in (*campaign.findings, *campaign.earlier_findings))
     new = labels.pop("new", 0)
-    text = f"{new} new findings" if new > 1 else f"{new or 'no'} new finding"
+    text = count(new, "new finding") if new else "no new finding"
     return ", ".join([text, *(f"{number} {label}" for label, number in labels.items())])

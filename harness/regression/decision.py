@@ -23,6 +23,7 @@ from harness.record.figures import Figures, WallFigures
 from harness.regression.result import Comparison, Decision, Finding
 from harness.regression.units import Unit, change_between, percent, written
 from harness.stored.baselines import in_common_terms
+from harness.text.plurals import count
 from reports.statistics import (
     PAIRS_AT_LEAST,
     RatioInterval,
@@ -32,7 +33,6 @@ from reports.statistics import (
     pooled_ratio,
     sign_test,
 )
-from reports.wording import count
 
 MUST_DETECT = 0.20
 """The relative slowdown that the gate must not miss."""

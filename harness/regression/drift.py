@@ -15,7 +15,7 @@ from harness.regression.driver import confirm_costs, cost_comparisons
 from harness.regression.result import Comparison, GateResult
 from harness.regression.samples import FIRST_SEED, Sample, Scenario
 from harness.text.lists import joined
-from reports.wording import count
+from harness.text.plurals import count
 
 # When each part must end, as a share of the time.
 SAMPLES_UNTIL = 0.5

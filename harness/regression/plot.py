@@ -16,9 +16,10 @@ from msgspec.structs import replace
 
 from harness.regression.result import DECISION_WORDS, Comparison, Finding, GateResult
 from harness.regression.text import notable, title
+from harness.text.plurals import count
 from reports.figures.palette import GRID, INK, QUIET, VERDICT_COLOURS, VERDICT_WORDS
 from reports.plots import DPI, STYLE, WIDTH_INCHES, png_bytes
-from reports.wording import ascii_shown, count
+from reports.wording import ascii_shown
 
 DECISION_COLOURS = {
     "same": VERDICT_COLOURS["PASS"],

@@ -14,8 +14,8 @@ from harness.regression.survival import Situation, Survived
 from harness.regression.units import Unit
 from harness.text.lists import first_few, joined
 from harness.text.planted_bug import with_planted_bug
+from harness.text.plurals import count
 from reports.statistics import RatioInterval
-from reports.wording import count
 
 Decision = Literal["same", "better", "worse", "unknown"]
 DECISION_WORDS: dict[str, str] = {

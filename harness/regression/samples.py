@@ -21,7 +21,7 @@ import msgspec
 
 from harness.regression.result import Decision, Finding
 from harness.regression.units import Unit, change_between, written
-from reports.wording import count
+from harness.text.plurals import count
 
 FIRST_SEED = 1
 """The first pair has the same seed for every change, so that its costs can be followed over commits."""

@@ -12,10 +12,11 @@ from harness.regression.result import DECISION_WORDS, Broken, Comparison, Findin
 from harness.regression.survival import RARE
 from harness.regression.units import written
 from harness.text.lists import joined
+from harness.text.plurals import count, plural
 from reports.figures.palette import VERDICT_SIGNS
 from reports.formats.junit_document import Case, CaseOutcome, junit_document
 from reports.formats.summary import code, table, text
-from reports.wording import count, shown
+from reports.wording import shown
 
 DECISION_SIGNS = {"same": "✓", "better": "✓", "worse": "✕", "unknown": "?"}
 MAX_VIOLATIONS = 20
@@ -248,7 +249,7 @@ def runs_sentence(result: GateResult) -> str:
     broken = f"{len(result.broken)} broke a rule"
     if result.known:
         findings = [f"{name} ({count(runs, 'run')})" for name, runs in result.known.items()]
-        broken += f", apart from the known {'findings' if findings[1:] else 'finding'} {joined(findings)}"
+        broken += f", apart from the known {plural(len(findings), 'finding')} {joined(findings)}"
     seed = "" if result.seed is None else f"; seed {result.seed}"
     return f"{checked}, {broken}{seed}"
 

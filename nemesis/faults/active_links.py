@@ -21,6 +21,7 @@ Not injected: damaged messages (a frame arrives whole or not at all), and loss i
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from harness.text.plurals import plural
 from nemesis.backend_interface import Evidence, LinkRule
 from nemesis.faults import KINDS
 from nemesis.faults.messages import Link, OnMessages, Tally
@@ -57,7 +58,7 @@ def evidence_of(kind: str, tally: Tally) -> Evidence:
 
 def _why_untouched(kind: str, tally: Tally) -> str:
     by = sorted(tally.dropped_earlier)
-    earlier = f"fault{'s' if len(by) > 1 else ''} {' and '.join(map(str, by))}"
+    earlier = f"{plural(len(by), 'fault')} {' and '.join(map(str, by))}"
     if tally.seen:
         spared = _on_messages(kind).no_effect_reason.format(count=tally.seen)
         if by:

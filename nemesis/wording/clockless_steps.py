@@ -1,6 +1,7 @@
 """The steps of a plan without a clock (``plan/clockless_steps.py``), in plain words."""
 
 from harness.text.lists import joined
+from harness.text.plurals import count, plural
 from nemesis.plan.clockless_steps import CLIENTS, LEADER, Step
 
 _CRASHES = {
@@ -22,7 +23,7 @@ def describe_step(step: Step, node: str = "") -> str:
     peers = [name for name in step.peers if name not in (node, CLIENTS)]
     parts = [_action(step, node, peers)]
     if step.rounds and peers:
-        parts.append(f"it talks with {_listed(peers)} for up to {_counted(step.rounds, 'round')}")
+        parts.append(f"it talks with {_listed(peers)} for up to {count(step.rounds, 'round')}")
         if step.held:
             parts.append(f"{step.held:.0%} of their messages are held back")
         if step.stragglers:
@@ -51,27 +52,21 @@ def _action(step: Step, node: str, peers: list[str]) -> str:
         case "retry":
             return f"the waiting clients retry at {node}"
         case "give_up":
-            return "a waiting client gives up" if step.count == 1 else f"{step.count} waiting clients give up"
+            return plural(step.count, "a waiting client gives up", f"{step.count} waiting clients give up")
         case "tick":
-            return f"{node} runs its timers for {_counted(step.count, 'heartbeat interval')}"
+            return f"{node} runs its timers for {count(step.count, 'heartbeat interval')}"
         case "late" | "repeat":
             senders = _listed([*peers, "the clients"] if CLIENTS in step.peers else peers)
             how = "late" if step.do == "late" else "again"
-            return f"{node} gets up to {_counted(step.count, 'old message')} from {senders} {how}"
+            return f"{node} gets up to {count(step.count, 'old message')} from {senders} {how}"
         case "crash":
-            after = f"after up to {_counted(step.syncs, 'more sync')}, " if step.syncs else ""
+            after = f"after up to {count(step.syncs, 'more sync')}, " if step.syncs else ""
             return f"{after}{node} {_CRASHES[step.how]}; it restarts"
         case "disk_error":
             return f"{node}'s {_DISK_ERRORS[step.how]}"
         case "members":
             changes = [f"{verb} {name}" for verb, name in (("add", step.add), ("remove", step.remove)) if name]
-            return (
-                f"an operator asks {node} to {' and '.join(changes)}, for {_counted(step.count, 'heartbeat interval')}"
-            )
-
-
-def _counted(number: int, noun: str) -> str:
-    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
+            return f"an operator asks {node} to {' and '.join(changes)}, for {count(step.count, 'heartbeat interval')}"
 
 
 def _listed(names: list[str]) -> str:

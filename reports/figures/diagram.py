@@ -7,9 +7,9 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
 from harness.record.explanation import Event
+from harness.text.plurals import count
 from reports.figures.explanation_drawing import Drawing
 from reports.model import RunModel
-from reports.wording import count
 
 MAX_STEPS = 48
 

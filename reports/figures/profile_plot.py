@@ -16,11 +16,12 @@ from matplotlib.lines import Line2D
 from matplotlib.ticker import FuncFormatter, LogLocator, NullLocator
 
 from harness.record.profile import HEALTHY, Cell, Profile
+from harness.text.plurals import count
 from harness.text.times import planned_span
 from reports.figures.palette import INK, LETTER_COLOURS
 from reports.plots import DPI, STYLE, WIDTH_INCHES, png_bytes
 from reports.text.profile_text import Figures, all_cells, figures_by_cell, strength_text, timing_text
-from reports.wording import ascii_shown, count
+from reports.wording import ascii_shown
 
 PANELS_PER_ROW = 4
 PANEL_INCHES = 1.0

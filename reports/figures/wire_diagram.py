@@ -25,12 +25,13 @@ from harness.record.explanation import Event
 from harness.record.log_lines import LogLine
 from harness.record.results import Violation
 from harness.record.scrubbing import WIRE
+from harness.text.plurals import count
 from harness.text.times import span
 from reports.figures.diagram import MAX_STEPS, Diagram, fault_events, notes_on_omissions
 from reports.figures.explanation_drawing import CLIENTS, Drawing
 from reports.model import RunModel
 from reports.pages.sections.log_view import classify_lines, value_pattern
-from reports.wording import count, printed
+from reports.wording import printed
 
 _MAX_LOG_EVENTS = 6
 _MAX_PREVIEW = 120

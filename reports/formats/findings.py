@@ -11,6 +11,7 @@ from harness.failures.findings.finding import FIXED, NEW, NOT_CONFIRMED, NOT_SHR
 from harness.host.files import write_atomically
 from harness.record.explanation import Explanation
 from harness.record.log_warnings import LogWarnings
+from harness.text.plurals import count
 from reports.figures.palette import VERDICT_SIGNS, VERDICT_WORDS
 from reports.formats.junit_document import Case, CaseOutcome, Tag, junit_document
 from reports.formats.summary import (
@@ -28,7 +29,7 @@ from reports.formats.summary import (
 from reports.text import caveats
 from reports.text.explanation import abridged
 from reports.text.failure import explain_command
-from reports.wording import count, shown
+from reports.wording import shown
 
 MAX_WHOLE_EXPLANATIONS = 3
 """In summary.md, whose size is limited, further findings get only the headline and the summary."""

@@ -11,6 +11,7 @@ from typing import Any
 from harness.record.explanation import Explanation
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import CheckResult, FaultResult, Results, Verdict, limited
+from harness.text.plurals import count
 from harness.text.times import instant, span
 from reports.figures.palette import VERDICT_SIGNS, VERDICT_WORDS
 from reports.model import RunModel, run_time
@@ -20,7 +21,7 @@ from reports.text.caveats import Caveats, ExcuseRow, caveats_of
 from reports.text.explanation import event_lines, lead_sentences, left_out
 from reports.text.fault_evidence import evidence_text
 from reports.text.log_warnings import frequency
-from reports.wording import count, printed, shown
+from reports.wording import printed, shown
 
 MAX_BYTES = 60_000
 MAX_EVENTS = 30

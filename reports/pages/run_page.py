@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 from harness.record.results import SHRINK_FACTS, SHRUNK_RUN, FaultResult, Results, Violation, leading_violation
 from harness.record.safety import safety_first
 from harness.record.service_level import ServiceLevel
+from harness.text.plurals import count
 from harness.text.times import instant, span
 from nemesis.faults.verify import VERIFY
 from reports import wording
@@ -232,16 +233,16 @@ def active_faults(model: RunModel, time_ns: int) -> list[FaultResult]:
 def headline(model: RunModel) -> list[tuple[str, str, str]]:
     """The key figures, as (name, value, explanation)."""
     if model.steps:
-        return [("steps", wording.count(len(model.steps)), "without a clock, so only safety is checked")]
+        return [("steps", count(len(model.steps)), "without a clock, so only safety is checked")]
     if model.why_unmeasured:
         return [("served", "—", model.why_unmeasured)]
     if model.results and model.results.has_no_requests:
         return [("served", "—", NO_REQUESTS)]
     level = model.service_level
     latency = model.in_percentiles["latency_ns"].to_numpy(float)
-    served = f"{wording.count(level.served)} of {wording.count(level.due, 'due operation')}"
+    served = f"{count(level.served)} of {count(level.due, 'due operation')}"
     if level.unstarted:
-        served += f"; {wording.count(level.unstarted)} never started"
+        served += f"; {count(level.unstarted)} never started"
     rows = [("served", wording.share(level.served_share), served), *_availability_figures(level)]
     if not model.succeeded.empty:
         p50 = span(nearest_rank(latency, 0.5))
@@ -252,7 +253,7 @@ def headline(model: RunModel) -> list[tuple[str, str, str]]:
     applied = f"{sum(fault.landed for fault in model.faults)} of {len(model.faults)}"
     remark = "took effect, with evidence" if model.faults else "none planned"
     if model.results and model.results.verifications:
-        remark = f"took effect; plus {wording.count(len(model.results.verifications), 'verify step')}"
+        remark = f"took effect; plus {count(len(model.results.verifications), 'verify step')}"
     rows.append(("faults applied", applied, remark))
     recovery = censored_quantile(model.recovery_times, 0.5)
     if recovery is None:
@@ -279,9 +280,9 @@ def _availability_figures(level: ServiceLevel) -> list[tuple[str, str, str]]:
 def _steps(steps: list[Any]) -> str:
     """Count a plan's steps as the header does: a ``verify`` step is not a fault."""
     verifications = sum(isinstance(step, dict) and step.get("kind") == VERIFY for step in steps)
-    faults = wording.count(len(steps) - verifications, "fault")
+    faults = count(len(steps) - verifications, "fault")
     if verifications:
-        return f"{faults} and {wording.count(verifications, 'verify step')}"
+        return f"{faults} and {count(verifications, 'verify step')}"
     return faults
 
 
@@ -294,6 +295,6 @@ def reproduce(model: RunModel) -> dict[str, str]:
         "version": wording.shown(model.environment.get("version", "not recorded"), 60),
         "commit": wording.shown(model.environment["commit"], 60) if model.environment.get("commit") else "",
         "strategy": wording.shown(model.plan.get("strategy") or "not recorded", 60),
-        "faults": wording.count(len(model.steps), "step") if model.steps else size,
+        "faults": count(len(model.steps), "step") if model.steps else size,
         "mutant": wording.shown(model.results.mutant, 80) if model.results and model.results.mutant else "",
     }

@@ -23,6 +23,7 @@ from harness.host.files import cache_directory, write_atomically
 from harness.host.ownership import Mark, NotReplaced, containing, write_marked
 from harness.record.store import INDEX, store_of
 from harness.text.lists import joined
+from harness.text.plurals import count
 from harness.text.program import runnable
 from harness.text.times import exact_instant, instant, span
 from reports import wording
@@ -109,7 +110,7 @@ def _environment() -> Environment:
         span=span,
         instant=instant,
         exact_instant=exact_instant,
-        count=wording.count,
+        count=count,
         share=wording.share,
         joined=joined,
         href=quote,

@@ -10,9 +10,9 @@ from harness.record.results import CHECK_PREFIX, Results
 from harness.record.scope import Scope
 from harness.record.situations import SituationLine, never_happened, situation_lines
 from harness.text.lists import joined
+from harness.text.plurals import count
 from nemesis.plan.clockless_steps import TIMED_RUNS
 from nemesis.wording.injected_faults import noun
-from reports.wording import count
 
 _LINK = re.compile(r"\[([^]]+)\]\([^)]+\)")
 """In a rule, a Markdown link to a page of the manual."""

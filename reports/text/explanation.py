@@ -6,8 +6,9 @@ from pathlib import PurePosixPath
 from msgspec.structs import replace
 
 from harness.record.explanation import Event, Explanation, Frame
+from harness.text.plurals import count
 from harness.text.times import instant
-from reports.wording import count, printed, shown
+from reports.wording import printed, shown
 
 MAX_FRAMES = 3
 MAX_PRINT_FRAMES = 4

@@ -9,9 +9,10 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from harness.text.lists import joined
+from harness.text.plurals import count, plural
 from harness.text.times import span
 from nemesis.faults.active_links import effect_names
-from reports.wording import count, shown
+from reports.wording import shown
 
 MAX_NAMES = 8
 Phrase = Callable[[Any], str]
@@ -115,7 +116,7 @@ def _names(names: Any) -> str:
 
 
 def _numbered_faults(indexes: Any) -> str:
-    return f"{'faults' if len(indexes) > 1 else 'fault'} {_names(indexes)}"
+    return f"{plural(len(indexes), 'fault')} {_names(indexes)}"
 
 
 def _text(template: str) -> Phrase:

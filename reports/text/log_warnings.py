@@ -1,7 +1,8 @@
 """The warnings of a run or a campaign, for the terminal."""
 
 from harness.record.log_warnings import LogWarning, LogWarnings
-from reports.wording import count, printed
+from harness.text.plurals import count
+from reports.wording import printed
 
 SHOWN = 4
 

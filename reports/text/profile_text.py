@@ -10,8 +10,9 @@ from msgspec.structs import asdict
 
 from harness.record.profile import HEALTHY, VERDICTS, Cell, CellRun, Outcome, Profile, Setup
 from harness.text.lists import joined
+from harness.text.plurals import count
 from harness.text.times import planned_span, span
-from reports.wording import count, share
+from reports.wording import share
 
 COLUMNS = {
     "served": "of the operations due in the second half of the measured time, the share that succeeded before the heal",

@@ -7,8 +7,9 @@ from hypothesis import given
 
 from harness.record.rows import Command
 from harness.text.lists import joined
+from harness.text.plurals import count
 from harness.text.times import span
-from reports.wording import ascii_shown, count, share, shown, value_text
+from reports.wording import ascii_shown, share, shown, value_text
 from tests.any_text import any_text
 
 

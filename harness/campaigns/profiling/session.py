@@ -17,7 +17,7 @@ from harness.record.profile import HEALTHY, Cell, Profile, write_profiles
 from harness.record.store import link_latest, new_run_directory
 from harness.runs.checking import index_store
 from harness.runs.workers.interrupt import deferred_interrupts, interruptible
-from reports.wording import count
+from harness.text.plurals import count
 lazy from reports.pages.profile import write_profile_page
 
 

@@ -10,6 +10,7 @@ from harness.checkers.recording import InjectedFault, Op, Recording
 from harness.record.results import Reruns
 from harness.record.rows import UNPLANNED
 from harness.text.lists import joined
+from harness.text.plurals import plural
 from harness.text.times import instant, planned_span
 from nemesis.faults import Fault, Trait, aftermath_ns, has_trait, kinds_with
 from nemesis.wording.injected_faults import noun
@@ -80,9 +81,9 @@ def describe(
     sentences = []
     notes = []
     if needed:
-        which = "this fault" if len(needed) == 1 else "any one of these faults"
+        which = plural(len(needed), "this fault", "any one of these faults")
         sentences.append(f"The violation disappears in a rerun without {which}: {_describe_each(needed, len(needed))}.")
-        marked = "the fault" if len(needed) == 1 else "any one of the faults"
+        marked = plural(len(needed), "the fault", "any one of the faults")
         notes.append(f"The violation disappears in a rerun without {marked} marked as needed.")
     if harmless:
         label = "Not needed, each tried alone" if len(harmless) > 1 else "Not needed"

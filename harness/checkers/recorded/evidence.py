@@ -27,6 +27,7 @@ from harness.record.excuses import Excuse, in_one_run, voiding
 from harness.record.results import CheckResult, Coverage, FaultResult, Verdict
 from harness.record.rows import UNPLANNED
 from harness.system_kind import kind_for
+from harness.text.plurals import count
 from nemesis.faults import KINDS, Fault, ignores_target
 from nemesis.faults.children import NO_CHILDREN
 from nemesis.faults.messages import WITHIN
@@ -126,7 +127,7 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
         return CheckResult(NAME, Verdict.PASS, text, (), stats, ABOUT, coverage=Coverage(0, 0, "faults", why=text))
     if why := _why_inconclusive(case, faults):
         return CheckResult(NAME, Verdict.INCONCLUSIVE, why, (), stats, ABOUT)
-    operations = "1 operation" if stats["ok_inside"] == 1 else f"{stats['ok_inside']:,} operations"
+    operations = count(stats["ok_inside"], "operation")
     summary = _describe_effects(faults)
     if case.calls:
         summary += f"; {operations} succeeded during faults (summed per fault)"
@@ -220,7 +221,7 @@ def _describe_effects(faults: tuple[FaultResult, ...]) -> str:
             text += " or waited for an event that never happened"
     raised = [facts.raised for facts in map(facts_of, effective) if facts.raised]
     if raised:
-        actions = "1 action" if len(raised) == 1 else f"{len(raised)} actions"
+        actions = count(len(raised), "action")
         first_error = next(iter(raised[0].values()))
         text += f" ({actions} with an unknown outcome: {first_error})"
     if missed := sum(facts_of(fault).missed is not None for fault in effective):

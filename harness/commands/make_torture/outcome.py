@@ -14,8 +14,8 @@ from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, EXIT_USAGE, Ver
 from harness.record.safety import is_safety_rule
 from harness.record.situations import SituationLine
 from harness.record.store import LATEST
+from harness.text.plurals import count
 from reports.text.log_warnings import logged_errors
-from reports.wording import count
 lazy from harness.campaigns.tally import CampaignResult
 lazy from harness.checkers.anomalies.causes import without_faults
 lazy from harness.failures.findings.finding import NEW

@@ -21,9 +21,10 @@ from harness.commands.wrapping import wrapped_to
 from harness.record.outage_causes import LABELS
 from harness.record.results import EXIT_INTERRUPTED, EXIT_USAGE
 from harness.text.planted_bug import with_planted_bug
+from harness.text.plurals import count
 from harness.text.times import span
 from reports.text.caveats import NEVER, situation_rows
-from reports.wording import count, printed, share, shown
+from reports.wording import printed, share, shown
 
 COLUMNS = 80
 ROWS = 21

@@ -21,6 +21,7 @@ import msgspec
 from harness.devtools.markdown import markdown_table
 from harness.paxos.mutation.aim import PORTFOLIO
 from harness.paxos.mutation.trial import Trial, is_equivalent
+from harness.text.plurals import plural
 from nemesis.draws import Draw, choice
 from paxos_impl.mutants.pairs import PAIRS
 from paxos_impl.mutants.registry import all_mutants, find
@@ -170,7 +171,7 @@ def table(result: PowerResult) -> str:
     names = [*all_mutants(), *(pair.ids for pair in PAIRS)]
     planted = sum(not is_equivalent(find(name)) for name in names)
     measured = len(result.ratios) + len(result.left_out)
-    trials = "one trial" if result.trials == 1 else f"{result.trials} trials"
+    trials = plural(result.trials, "one trial", f"{result.trials} trials")
     at_least = "at least " if result.bounds else ""
     rows = []
     for bug in sorted(result.ratios, key=lambda bug: -bug.ratio):

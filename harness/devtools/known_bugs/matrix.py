@@ -24,7 +24,7 @@ from harness.devtools.known_bugs.trial import OutOfTime, find_smallest, installe
 from harness.errors import HarnessFault, UserError
 from harness.record.state_file import append
 from harness.runs.workers.pool import Pool, WorkerDied, local_executor
-from reports.wording import count
+from harness.text.plurals import count
 
 GATE_CONTROL_S = 15
 """The duration of a control's run in CI. The record uses much longer runs."""

@@ -34,8 +34,8 @@ from harness.runs.execute import execute
 from harness.runs.system_plan import DEFAULT_STRATEGY, plan_for
 from harness.stored.plans import load_plan
 from harness.systems.loading.find import load, must_have_packages, named
+from harness.text.plurals import count
 from nemesis.faults.verify import count_faults
-from reports.wording import count
 
 REAL_TIME_RUNS = 10
 """The maximum number of runs in a real-time trial of a bug.

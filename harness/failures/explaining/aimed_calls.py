@@ -7,13 +7,13 @@ from harness.failures.explaining.faults import Suspect
 from harness.failures.explaining.subject import Subject
 from harness.failures.explaining.trials import is_shrunk
 from harness.record.rows import RecordedRun
+from harness.text.plurals import count
 from harness.text.times import instant
 from nemesis.backend_interface import Evidence
 from nemesis.faults import Fault
 from nemesis.triggers import event_of
 from nemesis.triggers.single_call import CALL, FILE_WAYS, cell_of
 from nemesis.triggers.sites import moment_of
-from reports.wording import count
 
 MAX_CALLS = 2
 _UNPROVEN = "`torture shrink` shows whether the failure needs that."

@@ -6,9 +6,9 @@ from typing import NamedTuple
 from harness.checkers.linearizability.history import freeze, show_value
 from harness.checkers.recording import Op
 from harness.text.lists import joined
+from harness.text.plurals import count
 from harness.text.times import instant
 from nemesis.plan import SECOND
-from reports.wording import count
 
 MAX_NAMED_KEYS = 3
 SETTLED_NS = 2 * SECOND

@@ -12,13 +12,13 @@ from harness.failures.explaining.subject import Subject
 from harness.record.explanation import Event
 from harness.record.rows import RecordedRun
 from harness.text.lists import joined
+from harness.text.plurals import count
 from harness.text.times import instant
 from nemesis.faults import Fault, Trait, has_trait, kinds_with, words_for
 from nemesis.faults.interleave import INTERLEAVE, places_held
 from nemesis.triggers.single_call import fails_one_call, is_failed_call
 from nemesis.wording.injected_faults import place_in_words, step_in_words
 from nemesis.wording.planned_faults import parameters_in_words
-from reports.wording import count
 
 MAX_PLACES = 3
 

@@ -7,8 +7,8 @@ from harness.failures.explaining.clues import DIRECT, Clues
 from harness.failures.explaining.scene import Scene
 from harness.record.explanation import Event
 from harness.record.observations import FileCall, Lifecycle
+from harness.text.plurals import count
 from harness.text.times import instant
-from reports.wording import count
 
 
 class _Reuse(NamedTuple):

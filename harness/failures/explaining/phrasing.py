@@ -13,9 +13,9 @@ from harness.record.explanation import Event
 from harness.record.log_lines import LogLine
 from harness.record.observations import FailedCall, FileCall, FileCorrupted, FileUndone, Message
 from harness.text.lists import joined
+from harness.text.plurals import count
 from harness.text.times import instant
 from nemesis.plan import MILLISECOND
-from reports.wording import count
 
 LATE_NS = 30 * MILLISECOND
 MAX_RANGES = 2

@@ -6,8 +6,8 @@ from harness.failures.explaining.instances import Instances
 from harness.failures.explaining.placing import Placing
 from harness.failures.explaining.scene import Scene
 from harness.record.observations import Message
+from harness.text.plurals import count
 from harness.text.times import instant
-from reports.wording import count
 
 
 def find_refusal(scene: Scene, placing: Placing) -> Clues | None:

@@ -11,9 +11,9 @@ from harness.failures.explaining.scene import Scene
 from harness.record.log_lines import LogLine
 from harness.record.observations import FileCall, Lifecycle
 from harness.text.lists import joined
+from harness.text.plurals import count
 from harness.text.times import instant
 from nemesis.plan import MILLISECOND, SECOND
-from reports.wording import count
 
 MAX_RESTARTS = 2
 MAX_FILES = 3

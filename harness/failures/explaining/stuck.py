@@ -14,9 +14,9 @@ from harness.record.explanation import Event
 from harness.record.log_lines import LogLine
 from harness.record.observations import Connection, PendingCall, Waits
 from harness.text.lists import joined
+from harness.text.plurals import count
 from harness.text.times import instant, span
 from nemesis.plan import SECOND
-from reports.wording import count
 
 LONG_NS = SECOND
 LAST_PERIOD_NS = 5 * SECOND

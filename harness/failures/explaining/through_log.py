@@ -23,6 +23,7 @@ from harness.failures.explaining.subject import words_in
 from harness.failures.explaining.trail import has_lost_copy
 from harness.failures.explaining.value_lines import line_clues, lines_with
 from harness.record.observations import Lifecycle, Message
+from harness.text.plurals import plural
 from harness.text.times import instant
 from harness.workloads.specified.calls import operation_name
 
@@ -242,7 +243,7 @@ class _Follower:
         learned = self._instances.at(node, until_ns)
         if not learned:
             return
-        what = "it" if len(learned) == 1 else "each of them"
+        what = plural(len(learned), "it", "each of them")
         self._say(
             f"{node} learned {what} itself, and then neither restarted nor installed a snapshot by {instant(until_ns)}."
         )

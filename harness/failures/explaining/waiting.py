@@ -13,8 +13,8 @@ from harness.programs.virtual.stacks.jvm import MONITOR_ENTER
 from harness.programs.virtual.stacks.stack import Origin, Stack, own_frames
 from harness.record.explanation import Event, Frame
 from harness.record.observations import PendingCall, Waits
+from harness.text.plurals import count
 from harness.text.times import span
-from reports.wording import count
 
 MAX_GROUPS = 4
 """For each node."""

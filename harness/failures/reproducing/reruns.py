@@ -22,9 +22,9 @@ from harness.record.search_files import write_json
 from harness.runs.checking import check_run
 from harness.runs.failure_inbox import reproducing
 from harness.stored.plans import load_plan
+from harness.text.plurals import count
 from nemesis.backend_interface import UNPLANNED
 from nemesis.plan import Plan, PlanError
-from reports.wording import count
 
 FINAL_CUT = -1
 """Stands for the index of the final power cut, which is not among the plan's faults."""

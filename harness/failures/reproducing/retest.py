@@ -25,10 +25,10 @@ from harness.record.excuses import Excuse, suspicion
 from harness.record.results import EXIT_CODES, Verdict, worst
 from harness.record.safety import is_safety_rule
 from harness.stored.plans import no_proof_of_fix
+from harness.text.plurals import count
 from nemesis.plan import Pace, Plan
 from nemesis.plan.reproducer import Reproducer, Symptom, Wait
 from nemesis.triggers import event_of
-from reports.wording import count
 
 MAX_RUNS = 100
 MAX_IN_MEMORY_RUNS = 2000

@@ -54,9 +54,9 @@ from harness.paxos.checkers.unfair_plans import SETTLED_TIMEOUTS, unfairness
 from harness.record.availability import READS
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.record.rows import TIMED_OUT, Operation, client_name
+from harness.text.plurals import count
 from harness.text.times import planned_span, span
 from paxos_impl.client import OUTDATED
-from reports.wording import count
 
 CallId = tuple[int, int]
 """(process, seq)"""

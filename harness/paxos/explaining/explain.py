@@ -29,11 +29,11 @@ from harness.record.explanation import Event, Explanation
 from harness.record.results import Violation, leading_violation, read_results
 from harness.record.store import read_environment
 from harness.runs.workers.deadline import seconds_left
+from harness.text.plurals import count
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import Symptom
 from reports.loading import load
 from reports.model import RunModel, run_time
-from reports.wording import count
 
 MAX_SUMMARY = 14
 MAX_NOTES = 2

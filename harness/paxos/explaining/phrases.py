@@ -10,9 +10,10 @@ from harness.paxos.explaining.journal import Action, Journal, Turn
 from harness.paxos.explaining.source import MAX_STATEMENT
 from harness.record.rows import AgentEvent, client_name
 from harness.text.lists import joined
+from harness.text.plurals import count
 from harness.text.times import span
 from paxos_impl.messages import NO_BALLOT, OK, Command
-from reports.wording import ballot_name, command_text, count, shown, value_text
+from reports.wording import ballot_name, command_text, shown, value_text
 
 MAX_VALUES = 4
 _BALLOT_FIELDS = ("ballot", "promised", "since")

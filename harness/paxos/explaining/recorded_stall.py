@@ -11,10 +11,11 @@ from harness.record.explanation import Event
 from harness.record.results import Violation
 from harness.record.rows import AgentEvent, client_name
 from harness.text.lists import joined
+from harness.text.plurals import count
 from harness.text.times import instant
 from reports.model import RunModel, run_time
 from reports.protocol import ProtocolEvent
-from reports.wording import ballot_name, count
+from reports.wording import ballot_name
 
 _ROLE_KINDS = ("started", "stopped", "prepare", "leader", "step_down")
 

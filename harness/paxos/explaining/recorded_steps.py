@@ -7,6 +7,7 @@ from harness.paxos.explaining.source import Stack, place, trace_calls
 from harness.record.explanation import Event
 from harness.record.results import Violation
 from harness.text.lists import joined
+from harness.text.plurals import plural
 from harness.text.times import instant
 from reports.model import RunModel, run_time
 from reports.paxos.counterexample import Counterexample, counterexample
@@ -126,7 +127,7 @@ def _legend(found: Counterexample) -> list[str]:
             {step.event.ballot for step in found.steps if step.event.ballot and step.event.slot in found.slots}
         )
         slots = joined([str(slot) for slot in found.slots])
-        noun = "ballot" if len(ballots) == 1 else "ballots"
+        noun = plural(len(ballots), "ballot")
         lines.append(
             f"Instance (slot) {slots}; {noun} {joined([ballot_name(ballot) for ballot in ballots]) or 'unknown'}."
         )

@@ -11,8 +11,8 @@ from harness.paxos.explaining.source import location, own, place
 from harness.paxos.explaining.waits import Wait
 from harness.record.rows import client_name
 from harness.text.lists import joined
+from harness.text.plurals import count
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, LocalRead, LocalValue, Reply, Request
-from reports.wording import count
 
 MAX_EXAMINED_WAITS = 2
 MAX_PEERS = 2

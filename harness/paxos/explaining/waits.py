@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from harness.paxos.backends.simulated.process import SimulatedProcess
 from harness.text.lists import joined
+from harness.text.plurals import count, plural
 from harness.text.times import span
 from paxos_impl.acceptor import Acceptor
 from paxos_impl.learner import Learner
@@ -12,7 +13,7 @@ from paxos_impl.messages import NO_NODE, Accept, CatchUp, FetchPage, Prepare, Pr
 from paxos_impl.node import Node
 from paxos_impl.proposer import Proposer
 from paxos_impl.proposing.states import LEADING, POLLING, PREPARING
-from reports.wording import ballot_name, count, shown
+from reports.wording import ballot_name, shown
 
 
 class Wait(NamedTuple):
@@ -104,9 +105,7 @@ class _Reader:
 
     def _for_quorum(self, what: str, asks: type, answered: Collection[int], asked: Collection[int]) -> Wait:
         missing = set(asked) - set(answered)
-        has = (
-            f"has that of {self._listed(answered)}" if len(answered) == 1 else f"has those of {self._listed(answered)}"
-        )
+        has = f"has {plural(len(answered), 'that', 'those')} of {self._listed(answered)}"
         text = f"waits for {what} from {self._listed(missing)} (it {has if answered else 'has none'})"
         return Wait(self._id, text, is_blocked=True, asks=(asks,), peers=missing)
 

@@ -18,7 +18,7 @@ from harness.paxos.gate.sources import Scope
 from harness.paxos.meters.requests import Failed, MeasureLibrary
 from harness.regression.ranking import claims_of
 from harness.regression.samples import Cost
-from reports.wording import count
+from harness.text.plurals import count
 
 FOR_THE_CHANGE = 0.5
 """This share of the time follows the changed lines, and the rest the number of scenarios."""

@@ -13,7 +13,7 @@ from harness.paxos.gate.search import Search
 from harness.paxos.gate.session import Session
 from harness.paxos.gate.sources import Scope
 from harness.paxos.meters.requests import CheckTests
-from reports.wording import count
+from harness.text.plurals import count
 
 SEED_VARIABLE = "MODEL_SEED"
 FACTOR_VARIABLE = "MODEL_FACTOR"

@@ -11,7 +11,7 @@ from harness.paxos.gate.revision import CannotRun
 from harness.paxos.gate.session import Session, Violated
 from harness.paxos.meters.requests import Failed, FindBug
 from harness.text.lists import joined
-from reports.wording import count
+from harness.text.plurals import count
 
 RULE = "planted-bug/missed"
 MATRIX = "docs/kill-matrix.json"

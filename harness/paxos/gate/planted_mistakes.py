@@ -15,7 +15,7 @@ from harness.paxos.gate.revision import CannotRun, Revision
 from harness.paxos.gate.session import Session, Violated
 from harness.paxos.meters.requests import Checked, Failed, FindMistake
 from harness.text.lists import joined
-from reports.wording import count
+from harness.text.plurals import count
 
 LIST = "benchmarks/own_paxos/gate.toml"
 TRIES = 24

@@ -12,8 +12,8 @@ from harness.paxos.meters.requests import Check, Checked, Failed
 from harness.record.figures import Figures, pooled
 from harness.regression.driver import PlanPair, RecoveryRounds
 from harness.regression.gate import BASELINE, PLANS, SALT_SEED_STEP, hash_of_plans, read_baseline
+from harness.text.plurals import count
 from nemesis.plan import decode_plan
-from reports.wording import count
 
 ROUNDS = (40, 120, 240)
 """The numbers of plans after which the gate decides whether it needs more."""

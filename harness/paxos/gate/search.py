@@ -23,7 +23,7 @@ from harness.regression.result import ArmUse, LineRuns, Reach
 from harness.regression.samples import FIRST_SEED
 from harness.regression.shares import Tally, shares_of
 from harness.text.lists import joined
-from reports.wording import count
+from harness.text.plurals import count
 
 MIN_SIMULATED_RUNS = len(arms.STRATEGIES)
 """However short the budget is, each strategy is tried."""

@@ -15,7 +15,7 @@ from harness.api.listener import Listener, Work
 from harness.paxos.gate.revision import Revision
 from harness.paxos.meters.requests import AnyCheck, Checked, Failed, Request
 from harness.regression.driver import MAX_STRETCH
-from reports.wording import count
+from harness.text.plurals import count
 
 WAITING_RUNS_PER_JOB = 3
 """Runs in real time mostly wait, so a job makes several at once. Each is charged that part of its duration at least."""

@@ -14,7 +14,7 @@ from harness.paxos.gate.session import WAITING_RUNS_PER_JOB, Session
 from harness.paxos.gate.sources import SYSTEM, Scope
 from harness.paxos.meters.requests import CheckTests
 from harness.regression.changed_lines import Line
-from reports.wording import count
+from harness.text.plurals import count
 
 NEEDED_BY_TESTS = ("tests", "benchmarks", "docs", "tools", "pyproject.toml")
 QUICK = "not slow and not nightly"

@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from harness.paxos.mutation.pure_rules import pure_rule
+from harness.text.plurals import plural
 from paxos_impl.mutants.registry import Mutant
 from paxos_impl.parts import CORRECT
 lazy from harness.paxos.backends.simulated.trial_restarts import TrialRestarts
@@ -186,13 +187,13 @@ def sentence(calls: Sequence[MethodCalls]) -> str:
     for counted in calls:
         if not counted.calls:
             continue
-        times = "once" if counted.calls == 1 else f"{counted.calls} times"
+        times = plural(counted.calls, "once", f"{counted.calls} times")
         if counted.otherwise is not None:
             times += f", {counted.otherwise or 'never'} with a different result than the correct code"
         parts.append(f"{counted.method} was called in {counted.schedules} of them ({times})")
     never = [counted.method for counted in calls if not counted.calls]
     if never:
-        verb = "was" if len(never) == 1 else "were"
+        verb = plural(len(never), "was", "were")
         parts.append(
             f"{', '.join(never)} {verb} never called; check that the plans use the option and the deployment that "
             "this bug needs"

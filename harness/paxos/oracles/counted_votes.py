@@ -22,7 +22,7 @@ from harness.paxos.oracles.events import AgentId, Unused
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
-from reports.wording import count
+from harness.text.plurals import count
 
 
 class CountedVotes(BaseOracle):

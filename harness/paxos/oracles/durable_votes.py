@@ -24,6 +24,7 @@ from harness.paxos.oracles.events import RecoveredVotes, Unused, recovered_votes
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Tally, Votes
 from harness.record.rows import Ballot
+from harness.text.plurals import plural
 
 _FIRST_BALLOT: Ballot = (0, 0)
 """Lower ballots, such as ``NO_BALLOT``, are placeholders."""
@@ -119,6 +120,6 @@ class DurableVotes(BaseOracle):
             have = (durable & members.bits).bit_count()
             what = (
                 f"considers slot {slot} chosen at {show(ballot)} while only {have} "
-                f"{'vote is' if have == 1 else 'votes are'} durable; a quorum is {members.quorum}"
+                f"{plural(have, 'vote is', 'votes are')} durable; a quorum is {members.quorum}"
             )
             self.sink.blame("decision/not-durable", agent, what, time_ns, slot, (value,), ballot=ballot)

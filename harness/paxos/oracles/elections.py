@@ -32,8 +32,8 @@ from harness.paxos.oracles.events import FirstSlot, LeaderContact, Unused
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.paxos.oracles.promises import Promises
 from harness.record.rows import Ballot
+from harness.text.plurals import count
 from harness.text.times import span
-from reports.wording import count
 
 IDLE_TIMEOUTS = 10
 """The most election timeouts that a node without a leader may wait before it campaigns.

@@ -23,7 +23,7 @@ from harness.paxos.oracles.events import AgentIds, Unused
 from harness.paxos.oracles.lost_memory import LostMemory
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show, show_promise
 from harness.record.rows import Ballot
-from reports.wording import count
+from harness.text.plurals import count
 
 
 class Promises(BaseOracle):

@@ -29,6 +29,7 @@ from harness.paxos.oracles.events import Floor, RecoveredVotes, Started, Unused,
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.paxos.oracles.promises import Promises
 from harness.record.rows import Ballot
+from harness.text.plurals import plural
 
 
 @dataclass(slots=True, eq=False)
@@ -223,7 +224,7 @@ class Votes(BaseOracle):
         if not self.electorate.is_quorum(slot, holders):
             what = (
                 f"restarts without its vote in slot {slot}; of the votes that chose {brief(value)} at "
-                f"{show(chosen_at)} only {holders.bit_count()} {'is' if holders.bit_count() == 1 else 'are'} left"
+                f"{show(chosen_at)} only {holders.bit_count()} {plural(holders.bit_count(), 'is', 'are')} left"
             )
             self.sink.blame("vote/forgotten", agent, what, time_ns, slot, (value,), ballot=chosen_at)
 

@@ -16,6 +16,7 @@ from harness.programs.checks.facts import declared, final_fault, note, notes, re
 from harness.programs.checks.write_stalls import partial_outages
 from harness.record.results import CheckResult, Coverage, Verdict
 from harness.record.rows import NO_NODE, UNPLANNED, FaultEvent
+from harness.text.plurals import count
 from harness.text.times import planned_span, span
 from nemesis.faults import KINDS
 from nemesis.faults.verify import VERIFY
@@ -39,7 +40,7 @@ def check(case: Case) -> CheckResult | None:
     times_ns = [took_ns for took_ns in measured_ns if took_ns is not None]
     median_ns = int(statistics.median(times_ns)) if times_ns else None
     took = "" if median_ns is None else f", a median of {span(median_ns)} after the fault"
-    summary = f"{_counted(len(changes))}{took}" if changes else _why_no_failover(case, leaders[-1])
+    summary = f"{count(len(changes), 'failover')}{took}" if changes else _why_no_failover(case, leaders[-1])
     return _result(case, summary, len(changes), median_ns)
 
 
@@ -83,7 +84,9 @@ def _without_leader(case: Case) -> CheckResult:
     median_ns = int(statistics.median(times_ns)) if times_ns else None
     longest_s = max((outage.duration_ns for outage in outages), default=0) / 1e9
     if median_ns is not None:
-        summary = f"{_counted(len(times_ns))}: writes resumed during an outage, after a median of {span(median_ns)}"
+        summary = (
+            f"{count(len(times_ns), 'failover')}: writes resumed during an outage, after a median of {span(median_ns)}"
+        )
     elif not outages:
         summary = f"{NO_FAILOVER}: no fault took a node away from the others; use partition, kill or pause"
     elif expects_none:
@@ -119,12 +122,8 @@ def mention(checks: Sequence[CheckResult]) -> str:
     if result is None:
         return ""
     if result.stats["failovers"]:
-        return f" and {_counted(result.stats['failovers'])}"
+        return f" and {count(result.stats['failovers'], 'failover')}"
     return f", but {result.summary}"
-
-
-def _counted(failovers: int) -> str:
-    return f"{failovers} failover{'s' if failovers != 1 else ''}"
 
 
 def _failover_ns(case: Case, old: FaultEvent, new: FaultEvent) -> int | None:

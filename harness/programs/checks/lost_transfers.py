@@ -21,6 +21,7 @@ from harness.programs.checks.bank_periods import Disruption, Period, Periods
 from harness.programs.checks.transfer_sums import Amounts, Transfer, minus, negated
 from harness.record.results import Coverage, Violation
 from harness.text.masking import masked
+from harness.text.plurals import plural
 from nemesis.faults import Trait, kinds_with
 
 UNIT = "acknowledged transfers"
@@ -158,7 +159,7 @@ def _coverage(periods: Periods, total: int) -> Coverage:
 def _describe(period: Period, periods: Periods, accounts: list[str]) -> str:
     expected = minus(period.end.held, period.gap)
     count = len(periods.acknowledged_in(period))
-    transfers = "1 acknowledged transfer leads" if count == 1 else f"{count:,} acknowledged transfers lead"
+    transfers = f"{count:,} acknowledged {plural(count, 'transfer leads', 'transfers lead')}"
     text = (
         f"{transfers} from the balances {_shown(period.start.held, accounts)} to {_shown(expected, accounts)}, "
         f"but a read returned {_shown(period.end.held, accounts)}"

@@ -23,8 +23,9 @@ from harness.regression.repository import Commit, Repository
 from harness.runs.failure_inbox import reproducing
 from harness.runs.workers.transfer import code_hash
 from harness.stored.plans import no_proof_of_fix
+from harness.text.plurals import count
 from nemesis.plan.reproducer import Reproducer
-from reports.wording import count, shown
+from reports.wording import shown
 
 EXIT_INCONCLUSIVE = 3
 MAX_SUBJECT = 60

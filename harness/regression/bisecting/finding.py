@@ -11,8 +11,8 @@ from harness.failures.findings.symptoms import is_same, title
 from harness.failures.reproducing.odds import chance_of_passing
 from harness.regression.bisecting.journal import Journal, NotShown, Trial
 from harness.regression.bisecting.search import Standing, Untestable
+from harness.text.plurals import count
 from nemesis.plan.reproducer import Reproducer, Symptom
-from reports.wording import count
 
 HIGHEST_RATE = 2 / 3
 """Other commits have other timing, so no plan is trusted to fail more often than this."""

@@ -12,7 +12,7 @@ from harness.regression.bisecting.graph import GOOD
 from harness.regression.bisecting.journal import Journal, NotShown
 from harness.regression.bisecting.search import SMALL_SHARE, Standing, Untestable
 from harness.regression.units import Unit, change_between, written
-from reports.wording import count
+from harness.text.plurals import count
 
 ROUNDS = (6, 16, 40)
 """The numbers of seeds after which the noise is estimated."""

@@ -4,7 +4,7 @@ from collections.abc import Collection
 from pathlib import Path
 
 from harness.regression import build_files
-from reports.wording import count
+from harness.text.plurals import count
 
 
 def doubt_without_lines(tree: Path, changed: Collection[str], opened: Collection[str]) -> str:

@@ -31,8 +31,8 @@ from harness.regression.result import Broken, LineRuns, Reach, functions_never_r
 from harness.regression.survival import Reached, has_rare_situation
 from harness.regression.system.bench import Bench, Notebook, given_options
 from harness.regression.system.changed_functions import Aimed, executed_lines, without_aimed
+from harness.text.plurals import count
 from reports.text.caveats import caveats_of
-from reports.wording import count
 
 FOLDER = "gate"
 LEAST_SHARE = 0.5

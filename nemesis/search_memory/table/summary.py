@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
+from harness.text.plurals import plural
 from nemesis.search_memory.table import first_pass
 from nemesis.search_memory.table.cells import LARGE_VALUES, REQUESTS, Entry, State, entries
 from nemesis.search_memory.table.counts import Table
@@ -136,5 +137,5 @@ def _left_out(live: Sequence[Entry], listed: Sequence[ListedCell], *, has_crash_
         yield "work that comes less than once a minute"
     used = {entry.cell.way for entry in listed}
     if unused := [way for way in ways if way not in used]:
-        noun = "fault" if len(unused) == 1 else "faults"
+        noun = plural(len(unused), "fault")
         yield f"the {noun} {', '.join(unused)}"

@@ -10,11 +10,12 @@ from dataclasses import dataclass
 
 import numpy as np
 
+from harness.text.plurals import count
 from harness.text.times import span
 from reports.model import RunModel
 from reports.paxos.leaders import leaders
 from reports.statistics import censored_quantile, nearest_rank
-from reports.wording import count, share
+from reports.wording import share
 
 QUANTILES = ((0.5, "p50"), (0.9, "p90"), (0.99, "p99"), (0.999, "p99.9"), (1.0, "max"))
 CHART_WIDTH = 900

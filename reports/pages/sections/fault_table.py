@@ -6,12 +6,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from harness.record.search_files import read_sites
+from harness.text.plurals import count
 from nemesis.search_memory.table.cells import State
 from nemesis.search_memory.table.counts import MAX_ROWS, MAX_SITUATIONS
 from nemesis.search_memory.table.situations import all_cells
 from nemesis.search_memory.table.summary import NamedCell, TableSummary, summarize
 from nemesis.triggers.single_call import REQUEST_WAYS, WAYS
-from reports.wording import count
 
 MAX_STEPS_NAMED = 3
 LEGEND = {

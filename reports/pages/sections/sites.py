@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from harness.record.search_files import Step, read_search, read_sites
+from harness.text.plurals import count, plural
 from nemesis.search_memory.memory import FRESH, STEADY, Memory
 from nemesis.search_memory.table.cells import REQUESTS, entries
 from nemesis.triggers.disk_risks import RISKS, risk_of
 from nemesis.triggers.sites import CODE, FILE
-from reports.wording import count
 lazy from harness.programs.servers.storm.effects import never_seen, settings_found
 
 MAX_COLUMNS = 9
@@ -72,7 +72,7 @@ class Curve:
 
     @property
     def growth(self) -> str:
-        return f"{self.recent:,} {SINGULARS[self.name] if self.recent == 1 else self.name}"
+        return count(self.recent, SINGULARS[self.name], self.name)
 
 
 @dataclass(frozen=True)
@@ -113,7 +113,7 @@ class SearchSummary:
         if self.lines_known:
             parts.append(f" and stalled {self.lines_stalled:,} of {self.lines_known:,} source lines")
         if self.risks:
-            noun = "state" if len(self.risks) == 1 else "states"
+            noun = plural(len(self.risks), "state")
             parts.append(f"; {len(self.risks):,} risky disk {noun}")
         added = [curve.growth for curve in self.curves if curve.recent]
         if added:

@@ -10,6 +10,7 @@ import numpy as np
 from harness.record.results import CheckResult, FaultResult
 from harness.record.rows import UNPLANNED
 from harness.text.lists import joined
+from harness.text.plurals import count
 from harness.text.times import span
 from nemesis.faults import KINDS
 from nemesis.faults.custom import CUSTOM
@@ -17,7 +18,7 @@ from nemesis.faults.verify import VERIFY
 from reports.figures.lanes import nodes_hit
 from reports.model import OUTCOMES, RunModel
 from reports.text.fault_evidence import evidence_text as evidence_text
-from reports.wording import count, shown
+from reports.wording import shown
 
 MAX_FAULTS = 200
 MAX_FILES = 200

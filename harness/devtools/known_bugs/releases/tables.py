@@ -6,7 +6,7 @@ from harness.devtools.known_bugs.releases.catalogue import Bug, bugs_in_view, bu
 from harness.devtools.known_bugs.state import NOT_MEASURED, Score
 from harness.devtools.markdown import markdown_table
 from harness.runs.system_plan import DEFAULT_STRATEGY
-from reports.wording import count
+from harness.text.plurals import count
 
 SOON_S = 120
 INTRODUCTION = """\

@@ -21,6 +21,7 @@ from harness.programs.consensus.checkers.served_share import why_no_evidence
 from harness.programs.consensus.checkers.tested_scope import scope_of
 from harness.programs.consensus.checkers.unmatched_patterns import buffering_hint, no_match
 from harness.record.results import TWO_VALUES, CheckResult, Verdict, Violation
+from harness.text.plurals import count
 from harness.text.times import instant
 
 __all__ = ["ABOUT", "NAME", "check"]
@@ -68,7 +69,7 @@ def _disagreement(run: Recording, first: Step, second: Step) -> Violation:
 
 def _summary(record: ConsensusRecord) -> str:
     values = record.values
-    instances = "1 instance" if len(values.compared) == 1 else f"{len(values.compared):,} instances"
+    instances = count(len(values.compared), "instance")
     parts = [f"{len(values.known)} learners agreed on {instances}"]
     for learner in record.learners:
         missed = values.missed_by(learner)

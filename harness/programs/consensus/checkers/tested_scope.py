@@ -12,6 +12,7 @@ from harness.programs.consensus.strategy.time_scale import pace_in_words
 from harness.programs.consensus.system import NOTE
 from harness.record import aimed_reads
 from harness.record.scope import Scope
+from harness.text.plurals import plural
 from nemesis.faults.clients import DONE
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Pace
@@ -65,7 +66,7 @@ def _service_counts(case: Case) -> dict[str, int]:
 def _cluster_in_words(record: ConsensusRecord) -> str:
     declared = record.declared
     roles = Counter(declared.roles.values())
-    nodes = "one program" if roles.total() == 1 else f"{roles.total()} nodes"
+    nodes = plural(roles.total(), "one program", f"{roles.total()} nodes")
     if declared.acceptors:
         return f"{nodes} with {declared.acceptors} acceptors"
     if len(roles) > 1:

@@ -19,7 +19,7 @@ from harness.programs.consensus.explaining.story import Story
 from harness.programs.consensus.explaining.timeline import MAX_OTHERS, Timeline
 from harness.record.explanation import Event, Explanation
 from harness.text.lists import joined
-from reports.wording import count
+from harness.text.plurals import count
 
 
 class Account:

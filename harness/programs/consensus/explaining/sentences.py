@@ -9,6 +9,7 @@ from harness.programs.consensus.explaining.conversation import Delivery, Sent
 from harness.programs.consensus.explaining.dispute import Print
 from harness.programs.consensus.explaining.story import Ballot, Decision, Proposal, Reply, Story
 from harness.text.lists import joined
+from harness.text.plurals import plural
 from harness.text.times import instant
 
 BROKEN_PROMISE = "promise/broken"
@@ -75,7 +76,7 @@ class Sentences:
         for promise in promises:
             by_history[self._history(promise)].append(promise)
         if list(by_history) == [""]:
-            return f"{sentences[0]} {'It had not' if len(promises) == 1 else 'None had'} voted in this instance."
+            return f"{sentences[0]} {plural(len(promises), 'It had not', 'None had')} voted in this instance."
         for history, alike in by_history.items():
             sentences.append(f"{_agents(alike)} {history or 'had not voted'}.")
         return " ".join(sentences)
@@ -160,7 +161,7 @@ class Sentences:
             if times > 1:
                 remarks.append("twice" if times == 2 else f"{times} times")
             parts.append(f"{agent} ({', '.join(remarks)})" if remarks else agent)
-        return f"the {noun}{'s' if len(parts) > 1 else ''} of {joined(parts)}"
+        return f"the {plural(len(parts), noun)} of {joined(parts)}"
 
     def _contents(self, promises: list[Reply]) -> str:
         """Which values of the instance these messages contain, as further sentences."""
@@ -171,7 +172,7 @@ class Sentences:
                     self._names[delivery.sender]
                 )
         return "".join(
-            f" {'The one' if len(names) == 1 else 'Those'} from {joined(sorted(names))} contained {contents}."
+            f" {plural(len(names), 'The one', 'Those')} from {joined(sorted(names))} contained {contents}."
             for contents, names in senders.items()
         )
 

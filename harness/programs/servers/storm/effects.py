@@ -12,6 +12,7 @@ from harness.programs.servers.storm.episode import Attempt
 from harness.programs.servers.storm.knowledge import Knowledge
 from harness.programs.servers.storm.ladders import LADDERS, PERIODIC_WORK, STATE_TRANSFER
 from harness.programs.servers.storm.sizes import largest_value, smallest_refused_value
+from harness.text.plurals import count
 from harness.text.times import planned_span
 from nemesis.search_memory import tuning
 from nemesis.search_memory.memory import NODE_RESTART, STEADY, SUBJECT, Memory, aftermath
@@ -116,7 +117,7 @@ def never_seen(memory: Memory) -> list[str]:
     for effect in (NEW_LEADER, PROMOTED, REPLACED, SERVICE):
         tries = failed_tries(knowledge, effect)
         if tries:
-            missing.append(f"{effect} ({tries} {'try' if tries == 1 else 'tries'})")
+            missing.append(f"{effect} ({count(tries, 'try', 'tries')})")
     for name, tally in memory.scenarios.items():
         tries = failed_tries(knowledge, completion(name)) if tally.effects else tally.played
         if tries > 1:  # a single try may fail by chance

@@ -3,6 +3,8 @@
 import os
 from collections import Counter
 
+from harness.text.plurals import plural
+
 MAX_REMEMBERED = 1000
 MAX_REPORTED = 20
 OPEN_PIPE = "open"
@@ -35,7 +37,7 @@ class FailedCalls:
     def _sentence(self, attempt: _Attempt) -> str:
         machine, call, target = attempt
         count = self._failures[attempt]
-        times = "once" if count == 1 else f"{count:,} times"
+        times = plural(count, "once", f"{count:,} times")
         if call == OPEN_PIPE and isinstance(target, bytes):
             return f"{machine}: nobody opened the other end of the named pipe {os.fsdecode(target)!a}"
         return f"{machine}: {call} to {_text(target)} failed {times} ({os.strerror(self._errors[attempt])})"

@@ -14,11 +14,11 @@ from harness.record.rows import TIMED_OUT
 from harness.systems.loading.from_plan import system_of
 from harness.systems.loading.hooks import trusted_names
 from harness.text.lists import joined
+from harness.text.plurals import count, plural
 from harness.workloads.specified.calls import show_call, show_result
 from nemesis.faults import KINDS, Fault, ignores_target
 from nemesis.plan import Plan, members
 from nemesis.wording.injected_faults import noun, place_in_words, processes_of, special_wording, what_happened
-from reports.wording import count
 
 MAX_STEPS = 40
 AFTER_ALL_CALLS_NS = 2**63
@@ -100,7 +100,7 @@ def _step_numbers(numbers: list[int]) -> str:
         consecutive = [str(number) for _, number in group]
         parts += [f"{consecutive[0]}–{consecutive[-1]}"] if len(consecutive) > 2 else consecutive
     listed = joined(parts)
-    return f"steps {listed}" if len(numbers) > 1 else f"step {listed}"
+    return f"{plural(len(numbers), 'step')} {listed}"
 
 
 def _outcome(call: RecordedCall, transcript: Transcript) -> str:

@@ -6,6 +6,7 @@ from typing import Any
 from harness.checkers.anomalies.mistake_kinds import Kind
 from harness.checkers.linearizability.history import UNKNOWN
 from harness.programs.servers.specifications.checking.invocations import Invocation
+from harness.text.plurals import plural
 from harness.workloads.specified.calls import show_value
 
 _TITLES = {
@@ -96,7 +97,7 @@ class Mistake:
 
     @property
     def _was(self) -> str:
-        return "was" if len(self.blamed) == 1 else "were"
+        return plural(len(self.blamed), "was", "were")
 
     @property
     def _although_seen(self) -> str:
