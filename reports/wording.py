@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from harness.record.rows import Command, client_name
-from harness.text.abridging import last_words
+from harness.text.abridging import last_words, shortened
 
 VALUE_LIMIT = 80
 """A report shows this many characters of an untrusted value, and then its length."""
@@ -26,8 +26,8 @@ def shown(value: Any, limit: int = VALUE_LIMIT) -> str:
     text = value if isinstance(value, str) else _plain(value)
     if not text:
         return "(empty)"
-    line = "".join(map(_visible, text[:limit]))
-    return line if len(text) <= limit else f"{line}… ({len(text):,} characters)"
+    line = "".join(map(_visible, shortened(text, limit)))
+    return line if len(text) <= limit else f"{line} ({len(text):,} characters)"
 
 
 def printed(text: str, limit: int) -> str:

@@ -22,6 +22,8 @@ from typing import Any
 
 import msgspec
 
+from harness.text.abridging import shortened
+
 EFFECTS = frozenset({"write", "cas", "delete", "append", "multi"})
 QUERIES = frozenset({"read"})
 KNOWN = EFFECTS | QUERIES
@@ -110,7 +112,7 @@ MAX_ITEMS_SHOWN = 12
 def shown(value: Any) -> str:
     """Format a value for a message. A long string keeps its beginning, and a long list both its ends."""
     if isinstance(value, str):
-        return repr(value if len(value) <= MAX_TEXT_SHOWN else value[: MAX_TEXT_SHOWN - 1] + "…")
+        return repr(shortened(value, MAX_TEXT_SHOWN, ellipsis_counts=True))
     if isinstance(value, list | tuple):
         items = [shown(item) for item in value]
         if len(items) > MAX_ITEMS_SHOWN:

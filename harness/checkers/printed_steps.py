@@ -8,13 +8,13 @@ import re
 from collections.abc import Callable, Collection
 
 from harness.checkers.case import Case
-from harness.checkers.recording import shortened
 from harness.programs.checks.facts import FINISHED_NOTE, node_of
 from harness.record.excuses import Excuse
 from harness.record.line_matches import swallows_another
 from harness.record.log_lines import LogLine, Logs, Printed
 from harness.record.printed_text import captured
 from harness.record.rows import FaultEvent
+from harness.text.abridging import shortened
 from nemesis.faults import Trait, has_trait
 from nemesis.plan import MILLISECOND, SECOND
 

@@ -17,6 +17,7 @@ from harness.checkers.linearizability.history import freeze, show_value
 from harness.record.log_lines import LogLine
 from harness.record.results import Coverage, Violation
 from harness.record.rows import FaultEvent, client_name, joint_evidence, with_final_restart
+from harness.text.abridging import shortened
 from harness.text.lists import joined
 from harness.text.plurals import plural
 from harness.text.times import instant
@@ -26,13 +27,6 @@ from nemesis.faults.evidence import took_effect
 from nemesis.tolerance.fault_model import UDP
 from nemesis.triggers.single_call import CALL
 from nemesis.wording.injected_faults import processes_of, silences_connections, special_wording, what_happened
-
-MAX_QUOTED_CHARACTERS = 300
-"""The most characters of a log line or an operation that a violation quotes."""
-
-
-def shortened(text: str, limit: int = MAX_QUOTED_CHARACTERS) -> str:
-    return text if len(text) <= limit else f"{text[:limit]}…"
 
 
 class Op(msgspec.Struct, frozen=True, gc=False):

@@ -19,6 +19,7 @@ from harness.errors import UserError
 from harness.host.trust import reading
 from harness.record.results import EXIT_CODES, CheckResult
 from harness.systems.own_code.own_files import errors_of, is_own_file
+from harness.text.abridging import shortened
 lazy from harness.api.checking import refuse_history_options
 lazy from harness.checkers.linearizability.history import freeze, show_value
 lazy from harness.checkers.linearizability.models import MODELS
@@ -199,8 +200,7 @@ def _check_file(path: Path, as_json: bool, options: dict[str, Any], name: str = 
 def _print(result: CheckResult) -> None:
     print_headline(result.verdict, one_line(result.summary))
     for line in _details(result):
-        cut = "…" if len(line) > MAX_LINE else ""
-        click.echo(wrapped("  ", one_line(line[:MAX_LINE]) + cut, hang=4))
+        click.echo(wrapped("  ", one_line(shortened(line, MAX_LINE)), hang=4))
 
 
 def _details(result: CheckResult) -> Iterator[str]:

@@ -11,6 +11,7 @@ from harness.commands.output import emit_result, print_headline
 from harness.commands.wrapping import wrapped
 from harness.record.profile import VERSION, Profile, verdict_of
 from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, Verdict
+from harness.text.abridging import shortened
 from reports.text import profile_text
 from reports.text.profile_text import Figures
 from reports.wording import shown
@@ -74,13 +75,13 @@ def _table(profiles: Sequence[Profile], columns: Sequence[str]) -> list[str]:
     if len(profiles) > 1:
         for block, name in zip(blocks, ("", *(profile.name for profile in profiles)), strict=True):
             width = len(block[0])
-            block.insert(0, _shortened(name, width).center(width, "-") if name else " " * width)
+            block.insert(0, _padded_name(name, width).center(width, "-") if name else " " * width)
     return ["  ".join(parts).rstrip() for parts in zip(*blocks, strict=True)]
 
 
-def _shortened(name: str, width: int) -> str:
-    text = shown(name, 200)
-    return f" {text} " if len(text) <= width - 2 else f" {text[: width - 3]}… "
+def _padded_name(name: str, width: int) -> str:
+    text = shortened(shown(name, 200), width - 2, ellipsis_counts=True)
+    return f" {text} "
 
 
 def _row(figures: Figures | None, columns: Sequence[str]) -> list[str] | str:

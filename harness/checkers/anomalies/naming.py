@@ -23,9 +23,10 @@ from harness.checkers.anomalies.missed_writes import Access, KeyHistory, Miss, a
 from harness.checkers.anomalies.mistake_kinds import Kind
 from harness.checkers.case import Case
 from harness.checkers.linearizability.history import show_value
-from harness.checkers.recording import InjectedFault, Op, Recording, event_of, shortened
+from harness.checkers.recording import InjectedFault, Op, Recording, event_of
 from harness.programs.checks.facts import final_reads_end_ns, final_rounds_ns, verifications
 from harness.record.results import DIAGNOSIS, RERUNS, CheckResult, Reruns, Verdict, Violation
+from harness.text.abridging import shortened
 from harness.text.times import instant
 from harness.workloads.specified.calls import operation_name
 from nemesis.recovery.verification import PASSED

@@ -18,6 +18,7 @@ from typing import Any, Final
 import msgspec
 
 from harness.record.rows import client_name
+from harness.text.abridging import shortened
 from harness.workloads.specified.calls import is_call, show_call, show_result
 
 NEVER: Final = 1 << 62
@@ -163,7 +164,7 @@ def show_value(value: Any) -> str:
     text = _text(value)
     if len(text) <= MAX_CHARACTERS_SHOWN:
         return text
-    return f"{text[:MAX_CHARACTERS_SHOWN]}… ({len(text)} characters)"
+    return f"{shortened(text, MAX_CHARACTERS_SHOWN)} ({len(text)} characters)"
 
 
 def _text(value: Any) -> str:

@@ -14,7 +14,6 @@ from msgspec.structs import replace
 from harness.backends.registry import recorded_backend
 from harness.checkers.anomalies.causes import without_faults
 from harness.checkers.anomalies.naming import MAY_BE_LOST
-from harness.checkers.recording import shortened
 from harness.errors import UserError
 from harness.failures.explaining.aimed_calls import describe_aimed_calls
 from harness.failures.explaining.application_frames import with_own_lines
@@ -63,6 +62,7 @@ from harness.record.store import read_environment
 from harness.system_kind import kind_for
 from harness.systems.loading.from_plan import named_system, system_of
 from harness.systems.loading.hooks import node_roles, trusted_names
+from harness.text.abridging import shortened
 from harness.text.lists import joined
 from nemesis.faults import Trait, has_trait
 from nemesis.plan import Plan

@@ -29,6 +29,7 @@ from harness.stored.symptoms import (
     with_former_spelling,
     without_former_remnants,
 )
+from harness.text.abridging import shortened
 from harness.text.masking import collapsed, masked
 from nemesis.plan import SECOND
 from nemesis.plan.reproducer import Spelling, Symptom
@@ -311,8 +312,7 @@ def _crash(violation: Violation, logs: Logs | None) -> Symptom:
     silent = Spelling(place=ended[0] if ended else "")
     if not quote:
         return _spelled(violation, CRASH, silent, silent)
-    if len(quote) > QUOTED_CHARACTERS:  # stored symptoms were made from its start alone
-        quote = f"{quote[:QUOTED_CHARACTERS]}…"
+    quote = shortened(quote, QUOTED_CHARACTERS)  # stored symptoms were made from its start alone
     output = CrashOutput.find(logs, violation.agents, quote, violation.time_ns) if logs else None
     spelling = Spelling(output.message, output.place) if output else Spelling(masked(quote.removeprefix("panic: ")))
     if silent.place.startswith("died") and not _ERROR_WORD.search(quote):

@@ -18,12 +18,13 @@ from typing import NamedTuple
 import msgspec
 
 from harness.checkers.case import Case, conclude
-from harness.checkers.recording import Recording, shortened
+from harness.checkers.recording import Recording
 from harness.programs.checks.disk_faults import DISK_ERROR, io_errors, met_io_error
 from harness.record.assertions import FOLDER, KEY, PARTS_MAX, Assertion, parse, recorded_lines, truncated
 from harness.record.excuses import Excuse, notable
 from harness.record.log_lines import LogLine
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
+from harness.text.abridging import shortened
 from harness.text.lists import joined
 
 NAME = "assertions"

@@ -30,7 +30,7 @@ from harness.checkers.printed_steps import (
     why_empty,
     why_misread,
 )
-from harness.checkers.recording import Recording, shortened
+from harness.checkers.recording import Recording
 from harness.checkers.withholding import withholding_excuse
 from harness.programs.checks.disk_faults import damages
 from harness.programs.checks.facts import declared, node_roles, tested_logs, tested_nodes
@@ -52,6 +52,7 @@ from harness.record.log_format import LONGEST_WHOLE_LINE
 from harness.record.log_lines import LogLine, Printed
 from harness.record.results import TWO_VALUES, CheckResult, Coverage, Verdict, Violation
 from harness.systems.loading.declared import groups
+from harness.text.abridging import shortened
 from harness.text.lists import joined
 from harness.text.prefixes import shared_length
 from harness.text.times import instant

@@ -14,12 +14,12 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from harness.checkers.case import Case
-from harness.checkers.recording import shortened
 from harness.programs.checks.damaged_disks import lasting_damage
 from harness.programs.checks.facts import notes, verifications
 from harness.record.excuses import Excuse, notable
 from harness.record.results import Violation
 from harness.record.rows import FaultEvent
+from harness.text.abridging import shortened
 from harness.text.lists import joined
 from harness.text.masking import masked
 from nemesis.recovery.verification import DEAD_CONNECTIONS

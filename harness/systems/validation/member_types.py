@@ -14,6 +14,7 @@ from harness.system_kind import base_class_of, kind_declared_by
 from harness.systems.loading.hooks import roles_of
 from harness.systems.printed_log import LOG_MEMBERS
 from harness.systems.system import System
+from harness.text.abridging import shortened
 
 _CHECKED_BY_HOOKS = ("cluster_sizes", "roles", "trusted", "image", "services", "workload", "consistency")
 """See ``member_checks.py``."""
@@ -97,9 +98,7 @@ def _missed_range(name: str, value: float) -> str:
 
 
 def _mismatch(system: System, name: str, value: object, hint: Any) -> str:
-    shown = "a method" if callable(value) else repr(value)
-    if len(shown) > _MAX_SHOWN_CHARACTERS:
-        shown = f"{shown[:_MAX_SHOWN_CHARACTERS]}…"
+    shown = "a method" if callable(value) else shortened(repr(value), _MAX_SHOWN_CHARACTERS)
     return f"{name} must be {_in_words(hint)}, not {shown}{_advice(system, name, value, hint)}"
 
 

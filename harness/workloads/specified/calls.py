@@ -7,6 +7,7 @@ the completion's value is the plain result (``values.py``).
 
 from typing import Any
 
+from harness.text.abridging import shortened
 from harness.workloads.specified.values import error_of
 
 BRACKETS = "()"
@@ -46,8 +47,7 @@ def show_result(result: Any) -> str:
 
 def show_value(value: Any) -> str:
     """A plain or encoded value, in Python's notation."""
-    text = _text(value)
-    return text if len(text) <= MAX_CHARACTERS else f"{text[:MAX_CHARACTERS]}…"
+    return shortened(_text(value), MAX_CHARACTERS)
 
 
 def _text(value: Any) -> str:

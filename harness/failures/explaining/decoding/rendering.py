@@ -13,6 +13,7 @@ from harness.failures.explaining.decoding.framing import Marker
 from harness.failures.explaining.decoding.pickles import Call
 from harness.record.redaction.credentials import can_be_secret, is_secret_name, looks_random
 from harness.record.redaction.masking import Mask, placeholder_for
+from harness.text.abridging import shortened
 
 MAX_SEARCHED_ITEMS = 2000
 """A longer list or map is searched only this far for the wanted words."""
@@ -62,7 +63,7 @@ def render(values: Sequence[Any], mask: Mask, limit: int, wanted: Collection[str
             text = _UUID.sub(r"\1…", text)
         if len(text) <= limit:
             return text
-    return text[: limit - 1] + "…"
+    return shortened(text, limit, ellipsis_counts=True)
 
 
 def _is_small(value: Collection[Any]) -> bool:
@@ -168,9 +169,9 @@ class _Renderer:
             text = " ".join(data.decode().split())
         except UnicodeDecodeError:
             text = escaped(data)
-        return self._shortened(without_padding(text) if text.isprintable() else escaped(data))
+        return self._excerpt(without_padding(text) if text.isprintable() else escaped(data))
 
-    def _shortened(self, text: str) -> str:
+    def _excerpt(self, text: str) -> str:
         limit = self._detail.characters
         if len(text) <= limit:
             return text

@@ -24,7 +24,6 @@ from harness.checkers.printed_steps import (
     printed_steps,
     whole_at_clean_exit,
 )
-from harness.checkers.recording import shortened
 from harness.programs.checks.facts import note
 from harness.programs.consensus.checkers.client_values import first_uses, must_be_stored, values_in
 from harness.programs.consensus.checkers.step_order.activity_timelines import ROUNDING_NS
@@ -33,6 +32,7 @@ from harness.record.log_lines import LogLine, Logs, Printed
 from harness.record.pattern_search import all_matches
 from harness.record.rows import NO_NODE, SUBMISSIONS, Operation, read_rows
 from harness.record.step_fields import StepFields, field_of, groups_of
+from harness.text.abridging import shortened
 from harness.workloads.write_only import WriteOnly
 
 REDIRECTED_NOTE = "redirected_output"

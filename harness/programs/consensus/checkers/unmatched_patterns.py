@@ -2,8 +2,8 @@
 
 from difflib import get_close_matches
 
-from harness.checkers.recording import shortened
 from harness.programs.consensus.checkers.printed_record import ConsensusRecord, quoted
+from harness.text.abridging import shortened
 from harness.text.lists import joined
 
 _LINES_SEARCHED = 2000
