@@ -15,8 +15,8 @@ UNSUPPORTED = 10
 OLD_STATES = 32
 """The number of most recent states from which ``seq-kv`` may serve a read."""
 REPLICAS = 5
-ABSENT = object()
-UNCHANGED = object()
+ABSENT = sentinel("ABSENT")
+UNCHANGED = sentinel("UNCHANGED")
 
 
 class _Version(NamedTuple):

@@ -14,7 +14,7 @@ from harness.record.explanation import Frame
 MAX_BRANCHES = 20_000
 MAX_VALUE_CHARACTERS = 40
 _PLAIN = (bool, int, float, str, tuple, list, set, frozenset, dict, type(None))
-_MISSING = object()
+_MISSING = sentinel("_MISSING")
 
 
 @dataclass(eq=False)
@@ -182,6 +182,6 @@ def _value_of(node: ast.expr, frame: FrameType) -> object:
     if not isinstance(node, ast.Attribute):
         return _MISSING
     owner = _value_of(node.value, frame)
-    if isinstance(getattr(type(owner), node.attr, None), property):
+    if owner is _MISSING or isinstance(getattr(type(owner), node.attr, None), property):
         return _MISSING
     return getattr(owner, node.attr, _MISSING)

@@ -8,7 +8,7 @@ from typing import Any
 from paxos_impl.library.safety.shapes import Shape, attributes_of, content_of, is_mutable, shape_of
 
 _SIMPLE = frozenset({str, int, bytes, bool, type(None)})
-_MISSING = object()
+_MISSING = sentinel("_MISSING")
 _STEPS_SHOWN = 12
 
 Path = tuple[Any, str, Any]
@@ -124,7 +124,7 @@ def _member_pairs(path: Path, live: Any, restored: Any) -> Iterator[Pair]:
     for member in live:
         kind: Any = type(member)
         has_only_identity = kind.__eq__ is object.__eq__  # so its copy cannot be found
-        if not has_only_identity or kind is not type(stranger):
+        if stranger is _MISSING or not has_only_identity or kind is not type(stranger):
             yield (path, " has a member that", None), member, copies.get(member, stranger)
 
 

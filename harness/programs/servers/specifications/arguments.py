@@ -19,7 +19,7 @@ UNUSED_SHARE = 0.7
 MAX_ITEMS = 8
 """Only this many items of a long result are remembered."""
 SMALL_INTEGERS = (1, 1, 2, 2, 3, 5, 0)
-MISSING = object()
+MISSING = sentinel("MISSING")
 
 
 class Origin(NamedTuple):

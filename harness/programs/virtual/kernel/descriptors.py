@@ -21,9 +21,9 @@ Result = Any
 It is the call's result (int), None to let the kernel execute the call, ``UNLOGGED``, or a ``Waiting`` generator that
 returns one of these. A handler may also raise OSError to fail the call with that errno.
 """
-UNLOGGED = object()
+UNLOGGED = sentinel("UNLOGGED")
 """A handler result: let the kernel execute the call, without advancing virtual time or adding a row to the call log."""
-UNLOGGED_SUCCESS = object()
+UNLOGGED_SUCCESS = sentinel("UNLOGGED_SUCCESS")
 """The same for a call that the handler has carried out itself. The program gets the result 0."""
 
 # The ``flags`` of ``Description.read`` and ``write`` are those of recv(2) and send(2).

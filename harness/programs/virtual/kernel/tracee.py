@@ -434,5 +434,5 @@ class Thread:
         return SignalState(pending, int(blocked, 16), int(ignored, 16), int(caught, 16))
 
 
-FIRST_RESULT = object()
+FIRST_RESULT = sentinel("FIRST_RESULT")
 """A placeholder argument for ``Thread.inject``, which replaces it by the result of the first injected call."""

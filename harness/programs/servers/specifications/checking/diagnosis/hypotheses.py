@@ -26,7 +26,7 @@ RECENT_REFUSALS = 8
 MAX_PARTS = 6
 MAX_ATTEMPTS = 5
 COST_OF_FURTHER_CALL = 0.3
-_ABSENT = object()
+_ABSENT = sentinel("_ABSENT")
 
 
 @dataclass(frozen=True)
