@@ -11,11 +11,17 @@ from types import ModuleType
 from typing import Any, Protocol
 lazy from pathlib import Path
 
-lazy from harness.api.planning import TaskMaker
+lazy from msgspec.structs import replace
+
+lazy from harness.api import preparing
+lazy from harness.api.listener import Listener
+lazy from harness.api.planning import TaskMaker, task_of
+lazy from harness.campaigns.tasks import Task
 lazy from harness.checkers.case import Case
 lazy from harness.checkers.outages.attribution import Witness
 lazy from harness.checkers.properties import Demands
 lazy from harness.checkers.recorded import missed_targets
+lazy from harness.checkers.recorded.evidence import why_unserved
 lazy from harness.failures.explaining.black_box import DisputeAccount
 lazy from harness.failures.explaining.evidence import Evidence
 lazy from harness.failures.explaining.explain import Progress
@@ -28,16 +34,20 @@ lazy from harness.programs.consensus.clients import submissions
 lazy from harness.programs.consensus.kind import CONSENSUS, CONSENSUS_WITH_CLIENTS
 lazy from harness.programs.consensus.system import Consensus
 lazy from harness.programs.kind import ANY_PROGRAM, AnyProgram
+lazy from harness.programs.virtual.messages import Setup
 lazy from harness.record.availability import Availability
 lazy from harness.record.explanation import Explanation
 lazy from harness.record.fault_reach import NodeEvent
 lazy from harness.record.redaction.masking import Mask
-lazy from harness.record.results import CheckResult, FaultResult, Violation
+lazy from harness.record.results import CheckResult, FaultResult, Results, Violation
+lazy from harness.record.rows import NO_NODE
 lazy from harness.record.terms import Term
 lazy from harness.regression.measure import Measured
 lazy from harness.regression.system import costs
 lazy from harness.regression.system.service import Service
-lazy from harness.runs.run import ProcedureClass
+lazy from harness.runs.audit import Audit, await_end_of_backlog
+lazy from harness.runs.result import RunResult
+lazy from harness.runs.run import ProcedureClass, Run
 lazy from harness.runs.system_plan import PlanOptions
 lazy from harness.runs.trial_result import Trial
 lazy from harness.systems.system import Cluster, System
@@ -45,6 +55,8 @@ lazy from harness.workloads.workload import Workload
 lazy from nemesis.faults import Fault
 lazy from nemesis.plan import Pace, Plan, SystemUsed, clock_range, validation
 lazy from nemesis.plan.reproducer import Symptom, Wait
+lazy from nemesis.strategies import fixed_scenarios
+lazy from nemesis.strategies.frame import Frame
 lazy from nemesis.strategy import Strategy
 lazy from paxos_impl.ipc.seq_queue import SeqQueue
 lazy from reports.model import RunModel
@@ -92,19 +104,6 @@ class SystemKind(ABC):
     """The precision of the times in the logs of a run in real time."""
     gate_budget_s = 90.0
     """The processor time of each job in the gate's search of a user's system, unless ``--budget`` is given."""
-
-    chained_faults = False
-    """Whether faults can depend on how the run unfolds (``until``, ``from_ns``, ``storm``)."""
-    traces_protocol = False
-    """Whether nodes report each protocol step. If so, triggers wait for steps instead of system calls and log lines."""
-    checks_answers = True
-    """Whether the verdict rests on the clients' answers, so that a run needs some from the time of its faults."""
-    checks_printed_lines = False
-    """Whether verdicts and latencies come from the logs, which then need exact times and the process of each line."""
-    extends_workloads = True
-    """Whether a run adds its own last steps to a workload, such as an audit and a wait for the consumers."""
-    asks_one_node = False
-    """Whether each operation goes to a single node, so that its failure may say nothing about the others."""
 
     # Validating a plan.
 
@@ -160,6 +159,22 @@ class SystemKind(ABC):
         """Generate the plan's faults. None leaves them to a strategy."""
         return None
 
+    def storm_plan(self, seed: int, frame: Frame) -> Plan:
+        """The plan of the strategy ``storm``. Faults that cannot depend on how the run unfolds are fixed in advance."""
+        return replace(fixed_scenarios.generate(seed, frame), strategy="storm")
+
+    def leader_at(self, at_ns: int) -> tuple[str, int | None]:
+        """The ``target`` and ``from_ns`` of a series of faults against the node that leads at that time."""
+        return "leader", None
+
+    def on_guessed_links(self, faults: list[Fault], scenario: str) -> list[Fault]:
+        """Which links a program uses is unknown. As part of a scenario, a fault may hit an idle link."""
+        return [replace(fault, scenario=scenario) for fault in faults]
+
+    def real_time_task(self, plan: Plan) -> Task:
+        """The task for a generated plan, which the scheduler adapts to the clients' answers during the run."""
+        return task_of(plan, generated=True)
+
     def may_get_storms(self, plan: Plan) -> bool:
         """Whether the search that has made this plan also makes plans with ``storm``."""
         return plan.storm is not None
@@ -167,6 +182,10 @@ class SystemKind(ABC):
     def warnings(self, plan: Plan) -> Iterable[str]:
         """Likely mistakes in the system's definition."""
         return ()
+
+    def preflight(self, plan: Plan, backend: str, store: Path, listener: Listener) -> tuple[str, ...]:
+        """Find the mistakes in what the clients do. Returns the notes."""
+        return preparing.try_clients(plan, backend, store, listener)
 
     def trial(self) -> TryOut | None:
         """The function that tries a system and measures its pace before a search. None if it needs no trial."""
@@ -193,6 +212,18 @@ class SystemKind(ABC):
     def adapt_load(self, workload: Workload) -> None:
         """Change the workload before its first request. This runs in the load process."""
         return
+
+    def begin_audit(self, audit: Audit, workload: type[Workload], *, may_lag: bool) -> None:
+        """Add the audit's last steps to the workload."""
+        audit.adopt(workload, may_lag=may_lag)
+
+    def await_consumers(self, run: Run, report: Callable[[], Mapping[str, Any]]) -> None:
+        """Give the consumers of a log or watch the time to catch up. ``report`` returns the clients' latest report."""
+        await_end_of_backlog(run, report)
+
+    def virtual_setup(self, usual: Setup) -> Setup:
+        """Make virtual time record what its checks need."""
+        return usual
 
     def keeping_unmasked_logs(self, run: Path) -> AbstractContextManager[None]:
         """In this block, the logs of the run are also kept with their secrets, for the checks."""
@@ -230,6 +261,14 @@ class SystemKind(ABC):
     def outages(self, case: Case) -> Availability | None:
         """The outages of a run whose history is not empty. None if they follow from the history."""
         return None
+
+    def asked_node(self, recorded: int) -> int:
+        """The only node that an operation went to, given the one in its completion. Otherwise ``NO_NODE``."""
+        return NO_NODE
+
+    def why_load_shows_nothing(self, case: Case, faults: tuple[FaultResult, ...]) -> str:
+        """Why the verdict lacks answers from the time of the faults, or ""."""
+        return why_unserved(case, faults)
 
     def node_events(self, case: Case) -> Iterable[NodeEvent]:
         """The traced protocol steps that show when a quorum could have served."""
@@ -297,6 +336,14 @@ class SystemKind(ABC):
     def explain(self, plan: Plan, run: Path, symptom: Symptom | None, scratch: Path, progress: Progress) -> Explanation:
         """Explain a failed run, for ``torture explain``."""
 
+    def can_show_run(self, results: Results) -> bool:
+        """Whether ``explain`` shows this very run. Without a trace of its steps, that takes an exact replay."""
+        return bool(results.environment.get("digest"))
+
+    def explain_at_once(self, result: RunResult, listener: Listener) -> None:
+        """Put the explanation into the report of a failed run, if that needs no replay."""
+        return
+
     def disputed_instance(self, violation: Violation) -> str:
         """The instance whose ballots explain the violation, or ""."""
         return ""
@@ -322,6 +369,14 @@ class SystemKind(ABC):
     def cost_scenarios(self) -> Mapping[str, dict[str, Any]]:
         """The fields of the gate's plans without faults, by name."""
         return costs.SCENARIOS
+
+    def with_cost_load(self, plan: Plan) -> Plan:
+        """Shape the load of such a plan."""
+        return costs.with_easing_load(plan)
+
+    def excessive_rate(self, plan: Plan, run: Path) -> float:
+        """The rate of such a plan if its run shows that the system cannot keep up, or else 0."""
+        return plan.workload.rate if costs.has_timeouts(run) else 0
 
     def recovery_fields(self, base: Plan, number: int, duration_ns: int) -> dict[str, Any] | None:
         """The fields of a plan that measures recovery. None if the gate's usual plans fit its systems."""
@@ -367,12 +422,20 @@ def kind_deployed_as(deployment: str) -> SystemKind:
 
 def kind_declared_by(system: System | type[System]) -> AnyProgram:
     """The kind that the declarations of a system file choose."""
-    class_ = system if isinstance(system, type) else type(system)
-    base = base_class_of(class_)
-    if base is System and not system.learned:
+    if not prints_log(system):
         return ANY_PROGRAM
-    has_client = any(getattr(class_, hook) is not getattr(base, hook) for hook in CLIENT_HOOKS)
-    return CONSENSUS_WITH_CLIENTS if has_client else CONSENSUS
+    return CONSENSUS_WITH_CLIENTS if has_client(system) else CONSENSUS
+
+
+def prints_log(system: System | type[System]) -> bool:
+    """Whether the system file says that its nodes print what they decide."""
+    return base_class_of(system) is not System or bool(system.learned)
+
+
+def has_client(system: System | type[System]) -> bool:
+    """Whether the system file says how a client connects."""
+    class_ = system if isinstance(system, type) else type(system)
+    return any(getattr(class_, hook) is not getattr(base_class_of(class_), hook) for hook in CLIENT_HOOKS)
 
 
 def own_load_named(workload: str) -> Callable[[SeqQueue, bytes, Cluster, str], None] | None:

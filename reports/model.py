@@ -250,8 +250,8 @@ class RunModel:
         due_ns = np.minimum(table["intended_ns"], table["invoke_ns"])
         is_weak = table["kind"].isin(weak_reads_in(self.typed_plan, self.fault_rows))
         columns = (due_ns, table["invoke_ns"], table["end_ns"], table["outcome"] == "ok", table["reads"], is_weak)
-        has_nodes = self.typed_plan is not None and kind_for(self.typed_plan).asks_one_node
-        nodes = table["node"].tolist() if has_nodes else repeat(NO_NODE)
+        plan = self.typed_plan
+        nodes = repeat(NO_NODE) if plan is None else map(kind_for(plan).asked_node, table["node"].tolist())
         return list(map(Attempt, *(column.tolist() for column in columns), nodes, strict=False))
 
     @cached_property

@@ -28,9 +28,10 @@ from harness.runs.workers.deadline import OutOfTime, deadline
 from harness.runs.workers.interrupt import interruptible
 from harness.runs.workers.pool import call_within_deadline
 from harness.stored.plans import load_plan
+from harness.system_kind import kind_deployed_as
 from nemesis.plan import Plan
 from reports.formats.findings import missing_explanation
-from reports.text.failure import is_explicable, is_traced
+from reports.text.failure import is_explicable
 lazy from reports.render import redraw
 
 TRACED_RUN_S = 30.0
@@ -95,8 +96,11 @@ def try_to_explain(run: Path, limit_s: float, listener: Listener) -> Explanation
 def explain_traced_run(result: RunResult, listener: Listener) -> None:
     """Explain a failed run of a system that traces its steps, which takes seconds, and put that in its report."""
     results = result.results
-    if results.interrupted or not (is_traced(results) and is_explicable(results)):
-        return
+    if not results.interrupted and is_explicable(results):
+        kind_deployed_as(results.deployment).explain_at_once(result, listener)
+
+
+def explain_in_report(result: RunResult, listener: Listener) -> None:
     listener.busy("explaining the failure")
     if try_to_explain(Path(result.directory), TRACED_RUN_S, listener):
         for warning in render(Path(result.directory), pictures=False):

@@ -64,7 +64,7 @@ def task_maker(
     if "plan" in given or "faults" in given:
         # In a campaign, the seed option is the first of many seeds, which replace that of the plan.
         plan = given_plan(system, _without(given, "seed") if campaign else given, listener)
-        return lambda seed: _task(plan if seed is None else replace(plan, seed=seed), generated=False)
+        return lambda seed: task_of(plan if seed is None else replace(plan, seed=seed), generated=False)
     return kind_named(named).tasks(named, given, backend, simulated)
 
 
@@ -85,9 +85,9 @@ def black_box_tasks(named: str | SystemUsed, given: dict[str, Any], backend: str
     def task(seed: int | None) -> Task:
         with loading(system_used(plan_options).name):
             plan = plan_for(replace(plan_options, seed=seed))
+        plan = replace(plan, settle_ns=given.get("settle_ns", plan.settle_ns))
         # The scheduler adapts generated plans during the run. Avoid that in virtual time, where replays must be exact.
-        adapts = not virtual and kind_for(plan).checks_answers  # it goes by the clients' answers
-        return _task(replace(plan, settle_ns=given.get("settle_ns", plan.settle_ns)), generated=adapts)
+        return task_of(plan, generated=False) if virtual else kind_for(plan).real_time_task(plan)
 
     return task
 
@@ -180,7 +180,7 @@ def _plan_options(named: str | SystemUsed, given: dict[str, Any]) -> PlanOptions
     return PlanOptions(named, **{name: value for name, value in given.items() if name in PlanOptions.__struct_fields__})
 
 
-def _task(plan: Plan, *, generated: bool) -> Task:
+def task_of(plan: Plan, *, generated: bool) -> Task:
     return Task(plan.strategy or "given", plan.seed, plan=plan, generated=generated)
 
 

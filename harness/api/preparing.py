@@ -40,7 +40,7 @@ def prepare(
     """``plan`` is the first that would run. Raises UserError for a mistake in the system file or the specification."""
     backend = named_backend(plan, backend)
     with keeping_other_failures(store, listener.warning) as inbox:  # for an error or an interrupt
-        notes = _preflight(plan, backend, store, listener) if kind_for(plan).checks_answers else ()
+        notes = kind_for(plan).preflight(plan, backend, store, listener)
         trial = Trial()
         if kind_for(plan).trial() is not None:
             trial = _trial(plan, backend, store, listener, clock or CampaignClock(None))
@@ -78,7 +78,7 @@ def _trial(plan: Plan, backend: str, store: Path, listener: Listener, clock: Cam
     return Trial()
 
 
-def _preflight(plan: Plan, backend: str, store: Path, listener: Listener) -> tuple[str, ...]:
+def try_clients(plan: Plan, backend: str, store: Path, listener: Listener) -> tuple[str, ...]:
     """Find the mistakes in a specification. Returns the notes."""
     notes: list[str] = []
 

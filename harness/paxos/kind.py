@@ -4,6 +4,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 lazy from pathlib import Path
 
 from harness.system_kind import Options, SystemKind
+lazy from harness.api.explaining import explain_in_report
+lazy from harness.api.listener import Listener
 lazy from harness.api.planning import TaskMaker
 lazy from harness.checkers.case import Case
 lazy from harness.checkers.outages.attribution import Witness
@@ -19,8 +21,9 @@ lazy from harness.paxos.procedure import PaxosProcedure
 lazy from harness.paxos.strategies import catalogue
 lazy from harness.record.explanation import Explanation
 lazy from harness.record.fault_reach import NodeEvent
-lazy from harness.record.results import CheckResult
+lazy from harness.record.results import CheckResult, Results
 lazy from harness.regression.measure import Measured
+lazy from harness.runs.result import RunResult
 lazy from harness.runs.run import ProcedureClass
 lazy from harness.runs.workers.pool import WORKER_BYTES
 lazy from harness.runs.workers.transfer import code_hash
@@ -38,7 +41,6 @@ class BuiltInPaxos(SystemKind):
     inapplicable_faults = ("clients", "lifecycle", "simulation", "corrupt/truncated", "corrupt/misdirected")
     weak_reads = ("local-read",)
     history_model = "multi-paxos"
-    traces_protocol = True
 
     def plan_problems(self, plan: Plan, members: validation.Members) -> Iterable[str]:
         return validation.clockless_plan_problems(plan, members)
@@ -72,6 +74,10 @@ class BuiltInPaxos(SystemKind):
     def strategies(self) -> Sequence[Strategy]:
         return catalogue.FOR_BUILT_IN_PAXOS
 
+    def on_guessed_links(self, faults: list[Fault], scenario: str) -> list[Fault]:
+        """Its roles tell which links it uses, so each fault must have an effect."""
+        return faults
+
     def procedure(self) -> ProcedureClass:
         return PaxosProcedure
 
@@ -104,6 +110,12 @@ class BuiltInPaxos(SystemKind):
 
     def explain(self, plan: Plan, run: Path, symptom: Symptom | None, scratch: Path, progress: Progress) -> Explanation:
         return explaining.explain_paxos(plan, run, symptom, scratch, progress)
+
+    def can_show_run(self, results: Results) -> bool:
+        return True
+
+    def explain_at_once(self, result: RunResult, listener: Listener) -> None:
+        explain_in_report(result, listener)
 
     def measure(self, plan: Plan) -> Measured:
         return measure.measure_simulated(plan)

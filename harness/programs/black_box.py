@@ -20,11 +20,11 @@ from harness.runs.audit import Audit
 from harness.runs.early_end import have_diverged
 from harness.runs.forming import Forming
 from harness.runs.lifecycle import Lifecycle, validate_system
-from harness.runs.read_back import FINAL_READS_FACTOR, ReadBack, successful_operations
+from harness.runs.read_back import ReadBack, successful_operations
 from harness.runs.run import Run
 from harness.runs.start_order import ServiceHost, StartOrder
 from harness.runs.supervisor import Supervisor
-from harness.system_kind import kind_declared_by, kind_for
+from harness.system_kind import kind_for, prints_log
 from harness.systems.launching.placement import service_of
 from harness.systems.launching.trusted import trusted_programs
 from harness.systems.loading import declared
@@ -193,9 +193,7 @@ class BlackBoxProcedure:
         requested = with_options(requested, keys, mix)
         declarations = declared.declared_by(system)
         invariants = (declarations.agreement, declarations.never_decreases, declarations.never_decreases_until_restart)
-        checks_itself = any(
-            (*invariants, declarations.digest, system.checkers, kind_declared_by(system).checks_printed_lines)
-        )
+        checks_itself = any((*invariants, declarations.digest, system.checkers, prints_log(system)))
         chosen = choose_workload(requested, offered, system.name or type(system).__name__, checks_itself)
         return with_extras(chosen, load.extras, system, offered)
 
@@ -251,7 +249,7 @@ class BlackBoxProcedure:
         if side_loads := side_loads_of(workload):
             facts["side_loads"] = {key: {"model": side.model, "init": side.init} for key, side in side_loads.items()}
         self._run.note("workload", (), facts)
-        self._audit.adopt(workload, may_lag=may_lag or level in WEAK)
+        kind_for(self._run.plan).begin_audit(self._audit, workload, may_lag=may_lag or level in WEAK)
 
     def _describe_clients(self, scheduler: StormScheduler, workload: type[WorkloadClass]) -> None:
         reads = READS
@@ -365,18 +363,10 @@ class BlackBoxProcedure:
             waited_ns += pause_ns
 
     def _await_consumers(self) -> None:
-        """Wait until every consumer of a log or watch has reached the end, for as long as their backlog shrinks."""
         run, report = self._run, self._lifecycle.client_report
         healthy = not run.scheduler.active() and not run.scheduler.verification.failed
-        if not healthy or "backlog" not in report() or not kind_for(run.plan).extends_workloads:
-            return
-        for _ in range(FINAL_READS_FACTOR):
-            before = report()["backlog"]
-            done, starvation = run.wait_for_recovery(lambda: not report()["behind"], run.plan.settle_ns)
-            if done or report()["backlog"] >= before:
-                run.note("consumers", (), {"behind": report()["behind"]} | starvation)
-                return
-        run.note("slow_consumers", (), {"behind": report()["behind"]})
+        if healthy and "backlog" in report():
+            kind_for(run.plan).await_consumers(run, report)
 
     def _await_finale(self) -> None:
         """Let the workload perform its finale. One that is cut short shows in the coverage of the checks."""

@@ -6,6 +6,8 @@ from types import ModuleType
 from typing import Any
 lazy from pathlib import Path
 
+lazy from msgspec.structs import replace
+
 from harness.system_kind import Options, SystemKind
 lazy from harness.api import planning
 lazy from harness.campaigns import advice
@@ -36,10 +38,12 @@ lazy from harness.systems.loading import from_plan
 lazy from harness.systems.system import Cluster, System
 lazy from harness.systems.validation import member_checks
 lazy from nemesis.faults import Fault
-lazy from nemesis.plan import Plan, SystemUsed, clock_range, episode_validation, validation
+lazy from nemesis.plan import Plan, Storm, SystemUsed, clock_range, episode_validation, validation
 lazy from nemesis.plan.reproducer import Symptom
-lazy from nemesis.strategies import catalogue
+lazy from nemesis.strategies import catalogue, fixed_scenarios
+lazy from nemesis.strategies.frame import Frame
 lazy from nemesis.strategy import Strategy
+lazy from nemesis.targets.aliases import LEADER
 
 
 class AnyProgram(SystemKind):
@@ -48,8 +52,6 @@ class AnyProgram(SystemKind):
     name = "black-box"
     deployments: tuple[str, ...] = ("system",)
     inapplicable_faults: tuple[str, ...] = ("members", "memory")
-    chained_faults = True
-    asks_one_node = True
 
     def plan_problems(self, plan: Plan, members: validation.Members) -> Iterable[str]:
         if plan.workload.malformed:
@@ -88,6 +90,14 @@ class AnyProgram(SystemKind):
     def strategies(self) -> Sequence[Strategy]:
         return catalogue.FOR_ANY_SYSTEM
 
+    def storm_plan(self, seed: int, frame: Frame) -> Plan:
+        plan = fixed_scenarios.without_faults(seed, "storm", frame)
+        return replace(plan, storm=Storm(), workload=replace(plan.workload, pinned=plan.workload.clients > 1))
+
+    def leader_at(self, at_ns: int) -> tuple[str, int | None]:
+        """An alias is bound once, at ``from_ns``, so all the faults hit that node even if another leads by then."""
+        return f"agent:{LEADER}", at_ns
+
     def warnings(self, plan: Plan) -> Iterable[str]:
         return from_plan.likely_mistakes(plan)
 
@@ -120,6 +130,9 @@ class AnyProgram(SystemKind):
 
     def outage_witness(self, case: Case) -> Witness:
         return BlackBoxWitness(case)
+
+    def asked_node(self, recorded: int) -> int:
+        return recorded
 
     def why_unmeasured(self, case: Case) -> str:
         return blind_clients.why_blind(case)

@@ -1,7 +1,7 @@
 """How well a run served its clients: the operations that were due, the outages, and their causes."""
 
 from collections import Counter
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from typing import Any
 
 import msgspec
@@ -168,7 +168,7 @@ def attempts_in(
     end_ns: int,
     reads: Container[str] = READS,
     weak_reads: Container[str] = (),
-    with_nodes: bool = False,
+    asked_node: Callable[[int], int] | None = None,
 ) -> list[Attempt]:
     """The operations of a history, with times since ``zero_ns``. One without a completion waits until ``end_ns``."""
     invocations = {}
@@ -186,6 +186,6 @@ def attempts_in(
         ok = completion is not None and completion.type == "ok"
         kind = kind_of(invocation.f, invocation.value)
         times_ns = (due_ns - zero_ns, invocation.time_ns - zero_ns, ended_ns - zero_ns)
-        node = completion.node if with_nodes and completion else NO_NODE
+        node = asked_node(completion.node) if asked_node and completion else NO_NODE
         attempts.append(Attempt(*times_ns, ok, is_read=kind in reads, is_weak=kind in weak_reads, node=node))
     return attempts

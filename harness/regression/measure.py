@@ -84,8 +84,8 @@ def figures_of(
     end_ns = history[-1].time_ns if history else healed_ns
     side_loads = side_loads_in(faults)
     main_load = [row for row in history if row.key not in side_loads] if side_loads else history
-    with_nodes = kind_for(plan).asks_one_node
-    attempts = attempts_in(main_load, 0, end_ns, weak_reads=weak_reads_in(plan, faults), with_nodes=with_nodes)
+    asked_node = kind_for(plan).asked_node
+    attempts = attempts_in(main_load, 0, end_ns, weak_reads=weak_reads_in(plan, faults), asked_node=asked_node)
     starts_ns = fault_starts_ns(faults, 0)
     level = service_level(attempts, end_ns, healed_ns, unstarted, starts_ns=starts_ns, measured=measured)
     until_ns = healed_ns + plan.settle_ns

@@ -5,14 +5,14 @@ before it, and keys that kept failing must take a change. All old keys are chang
 that would hide a lost write.
 """
 
-from typing import cast
+from collections.abc import Callable, Mapping
+from typing import Any, cast
 
 from harness.backends.contract import BlackBoxBackend
 from harness.programs.checks.read_series import EARLY_ROUND
 from harness.record import rewrites
 from harness.runs.read_back import FINAL_READS_FACTOR, ReadBack
 from harness.runs.run import Run
-from harness.system_kind import kind_for
 from harness.workloads.workload import Workload, is_specified_class
 from nemesis.faults.clients import ClientHost
 from nemesis.plan import SECOND
@@ -33,7 +33,7 @@ class Audit:
 
     def adopt(self, workload: type[Workload], *, may_lag: bool) -> None:
         plan = self._run.plan
-        if plan.workload.quick_ending or not kind_for(plan).extends_workloads:
+        if plan.workload.quick_ending:
             return
         self._has_old_keys = workload.old_keys is not Workload.old_keys and not plan.calls
         has_final_reads = plan.has_final_calls or not plan.calls
@@ -102,3 +102,14 @@ class Audit:
             outcome = self._host.client_report()[rewrites.NOTE]
             starvation = deadline.heavy_starvation() if outcome["rejections"] else {}
             run.note(rewrites.NOTE, (), outcome | starvation)
+
+
+def await_end_of_backlog(run: Run, report: Callable[[], Mapping[str, Any]]) -> None:
+    """Wait until every consumer of a log or watch has reached the end, for as long as their backlog shrinks."""
+    for _ in range(FINAL_READS_FACTOR):
+        before = report()["backlog"]
+        done, starvation = run.wait_for_recovery(lambda: not report()["behind"], run.plan.settle_ns)
+        if done or report()["backlog"] >= before:
+            run.note("consumers", (), {"behind": report()["behind"]} | starvation)
+            return
+    run.note("slow_consumers", (), {"behind": report()["behind"]})

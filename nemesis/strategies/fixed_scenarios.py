@@ -18,7 +18,6 @@ from nemesis.faults import Fault, Parameter
 from nemesis.plan import MILLISECOND, SECOND, Plan, members
 from nemesis.strategies.frame import Frame, stepped
 from nemesis.strategies.torture import real_time_plan
-from nemesis.targets.aliases import LEADER
 from nemesis.triggers import ordinal
 
 DURATION_NS = 30 * SECOND
@@ -132,12 +131,7 @@ def isolate_and_kill_leader(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
     """Isolate and then kill the leader, which loses writes that were acknowledged before their replication."""
     isolated_ns = _ms(draw, 800, 2000)
     dead_ns = _ms(draw, 1500, 3000)
-    leader = "leader"
-    from_ns = None
-    if kind_for(plan).chained_faults:
-        # An alias is bound once, at `from_ns`, so the kill hits the isolated node even if another leads by then.
-        leader = f"agent:{LEADER}"
-        from_ns = at_ns
+    leader, from_ns = kind_for(plan).leader_at(at_ns)
     isolate = Fault(
         "partition", leader, at_ns, duration_ns=isolated_ns + 100 * MILLISECOND, params={"shape": "isolate"}
     )

@@ -29,9 +29,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     faults: list[Fault] = []
     for rank, link in enumerate(slow):
         faults += _link_delays(plan, draw, link, rank, len(slow), changes)
-    if not kind_for(plan).traces_protocol:
-        # Which links a black-box system uses is unknown. As part of a scenario, a delay may hit an idle link.
-        faults = [replace(delay, scenario="pct") for delay in faults]
+    faults = kind_for(plan).on_guessed_links(faults, "pct")
     for _ in range(between(draw, 0, 2)):
         at_ns = stepped(int(draw() * plan.duration_ns))
         kind = choice(draw, ("pause", "kill"))

@@ -3,13 +3,12 @@
 from msgspec.structs import replace
 
 from harness.programs.servers import storm
-from harness.system_kind import kind_for
 from nemesis.plan import Plan, Storm
 from nemesis.strategies.frame import Frame
 
 
 def generate(seed: int, frame: Frame) -> Plan:
     plan = replace(storm.generate(seed, frame), strategy="rolling_upgrade")
-    if kind_for(plan).chained_faults:
+    if plan.storm is not None:
         return replace(plan, storm=Storm(rolling_upgrade=True))
     return plan

@@ -78,11 +78,7 @@ def explained(results: Results, directory: Path) -> Explained | None:
 
 def is_explicable(results: Results) -> bool:
     """Whether `torture explain` can show this very run: it can be replayed exactly, or has traced its own steps."""
-    return results.verdict is Verdict.FAIL and (is_traced(results) or bool(results.environment.get("digest")))
-
-
-def is_traced(results: Results) -> bool:
-    return kind_deployed_as(results.deployment).traces_protocol
+    return results.verdict is Verdict.FAIL and kind_deployed_as(results.deployment).can_show_run(results)
 
 
 def explain_command(directory: Path | str) -> str:

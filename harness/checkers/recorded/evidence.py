@@ -171,8 +171,11 @@ def _why_inconclusive(case: Case, faults: tuple[FaultResult, ...]) -> str:
         weakened = facts_of(fault).weakened
         if weakened is not None and not planned[fault.index].scenario:
             return f"fault {fault.index} ({fault.kind}): {weakened}"
-    if not kind_for(case.plan).checks_answers:
-        return ""
+    return kind_for(case.plan).why_load_shows_nothing(case, faults)
+
+
+def why_unserved(case: Case, faults: tuple[FaultResult, ...]) -> str:
+    """Empty if an operation has succeeded during a fault, or none could have."""
     # A single node cannot serve while it is down, and neither can an application while its database is.
     is_cluster = len(case.roster.names) > 1 and not trusted(case)
     had_load = not faults or not all(case.plan.faults[fault.index].while_forming for fault in faults)

@@ -1,6 +1,7 @@
 """A program that speaks the Maelstrom protocol, as a kind of system."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
 
 from harness.programs.kind import AnyProgram
 lazy from harness.checkers import registry
@@ -8,6 +9,8 @@ lazy from harness.checkers.case import Case
 lazy from harness.checkers.recorded import missed_targets
 lazy from harness.foreign.maelstrom import protocol
 lazy from harness.record.results import CheckResult
+lazy from harness.runs.audit import Audit
+lazy from harness.runs.run import Run
 lazy from harness.workloads.workload import Workload
 
 
@@ -16,10 +19,15 @@ class MaelstromProgram(AnyProgram):
 
     deployments = ("maelstrom",)
     first_node_number = 0
-    extends_workloads = False
 
     def reads_may_lag(self, workload: type[Workload]) -> bool:
         return False
+
+    def begin_audit(self, audit: Audit, workload: type[Workload], *, may_lag: bool) -> None:
+        """Its workloads end as they do in Maelstrom."""
+
+    def await_consumers(self, run: Run, report: Callable[[], Mapping[str, Any]]) -> None:
+        """Maelstrom does not wait for them."""
 
     def check(self, case: Case) -> Sequence[CheckResult]:
         return registry.check_black_box(case, more=[protocol])

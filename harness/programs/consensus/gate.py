@@ -39,6 +39,7 @@ DUPLICATES = 0.2
 class ConsensusService(Service):
     load = {"clients": 1}  # noqa: RUF012
     uses_gate_plans = False
+    counts_situations = True
     aspects = gate_scope.ASPECTS
 
     def __init__(self, plan: Plan, limits: FaultLimits | None = None) -> None:

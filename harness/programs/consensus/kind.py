@@ -3,10 +3,16 @@
 from collections.abc import Iterable, Mapping, Sequence
 from types import ModuleType
 from typing import Any
+lazy from pathlib import Path
+
+lazy from msgspec.structs import replace
 
 from harness.programs.kind import AnyProgram
 from harness.system_kind import OwnSteps, TryOut
+lazy from harness.api.listener import Listener
+lazy from harness.api.planning import task_of
 lazy from harness.campaigns.advice import Gaps
+lazy from harness.campaigns.tasks import Task
 lazy from harness.checkers.case import Case
 lazy from harness.checkers.outages.attribution import Witness
 lazy from harness.checkers.properties import Demands
@@ -37,8 +43,10 @@ lazy from harness.programs.consensus.running.procedure import ConsensusProcedure
 lazy from harness.programs.consensus.running.procedure_with_clients import ProcedureWithClients
 lazy from harness.programs.consensus.system import PATTERNS, load_hook
 lazy from harness.programs.consensus.trial import trial_runs
+lazy from harness.programs.virtual.messages import Setup
 lazy from harness.record.availability import Availability
 lazy from harness.record.results import CheckResult, FaultResult, Violation
+lazy from harness.record.rows import NO_NODE
 lazy from harness.record.terms import Term
 lazy from harness.regression.system.service import Service
 lazy from harness.runs.run import ProcedureClass
@@ -58,7 +66,6 @@ class PrintsItsLog(AnyProgram):
 
     name = "consensus"
     stamp_decimals = 6
-    checks_printed_lines = True
 
     def fault_problems(self, where: str, fault: Fault) -> Iterable[str]:
         return ()
@@ -93,6 +100,10 @@ class PrintsItsLog(AnyProgram):
 
     def adapt_load(self, workload: Workload) -> None:
         workload.use_numbers()
+
+    def virtual_setup(self, usual: Setup) -> Setup:
+        """The checks need exact times, and the process of each line."""
+        return replace(usual, lines_by_process=True)
 
     def client_code(self) -> Sequence[ModuleType]:
         return *super().client_code(), system_mistakes, submissions
@@ -149,8 +160,12 @@ class LogWithoutClients(PrintsItsLog):
 
     inapplicable_faults = ("members", "memory", "clients")
     gate_budget_s = 40.0
-    checks_answers = False
-    asks_one_node = False
+
+    def real_time_task(self, plan: Plan) -> Task:
+        return task_of(plan, generated=False)
+
+    def preflight(self, plan: Plan, backend: str, store: Path, listener: Listener) -> tuple[str, ...]:
+        return ()
 
     def procedure(self) -> ProcedureClass:
         return ConsensusProcedure
@@ -161,6 +176,12 @@ class LogWithoutClients(PrintsItsLog):
     def outages(self, case: Case) -> Availability:
         return outages.measure(case)
 
+    def asked_node(self, recorded: int) -> int:
+        return NO_NODE
+
+    def why_load_shows_nothing(self, case: Case, faults: tuple[FaultResult, ...]) -> str:
+        return ""
+
     def outage_witness(self, case: Case) -> Witness:
         return VoteWitness(case)
 
@@ -170,6 +191,12 @@ class LogWithoutClients(PrintsItsLog):
     def cost_scenarios(self) -> Mapping[str, dict[str, Any]]:
         """Most small programs decide one value at a time, so a store's rates would only measure their backlog."""
         return {"steady load": {"duration": "3s"}, "heavy load": {"duration": "1s", "workload": {"rate": 60.0}}}
+
+    def with_cost_load(self, plan: Plan) -> Plan:
+        return plan
+
+    def excessive_rate(self, plan: Plan, run: Path) -> float:
+        return 0
 
 
 class LogWithClients(PrintsItsLog):

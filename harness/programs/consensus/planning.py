@@ -17,7 +17,7 @@ from harness.programs.consensus.strategy.time_scale import TimeScale
 from harness.programs.consensus.system import KIND_NAME, PROGRESS, Consensus, load_hook
 from harness.record import situations
 from harness.runs.system_plan import PlanOptions, processor_counts
-from harness.system_kind import kind_declared_by
+from harness.system_kind import has_client
 from harness.systems.loading.from_plan import named_system, system_of
 from harness.systems.loading.hooks import client_roles, node_roles, other_sizes, own_members, roles_of, undoing_actions
 from harness.systems.system import System, defines_digest
@@ -59,7 +59,7 @@ _AIMS_AT_SUSPICION: dict[str, tuple[aims.Aim, ...]] = {
 
 
 def with_consensus_defaults(plan: Plan, system: System, clients: int | None, rate: float | None) -> Plan:
-    used = replace(named_system(plan), plugin=KIND_NAME, has_clients=kind_declared_by(system).checks_answers)
+    used = replace(named_system(plan), plugin=KIND_NAME, has_clients=has_client(system))
     if used.workload and not used.has_clients:
         raise UserError("--workload, --keys and --mix need a client; add the method connect(self, node, cluster)")
     cluster = replace(

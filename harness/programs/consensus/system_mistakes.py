@@ -16,7 +16,7 @@ from harness.programs.consensus.system import (
     defines,
     load_hook,
 )
-from harness.system_kind import CLIENT_HOOKS, kind_declared_by
+from harness.system_kind import CLIENT_HOOKS, has_client
 from harness.systems.loading.declared import ALL_NODES
 from harness.systems.loading.hooks import (
     client_roles,
@@ -74,7 +74,7 @@ def _without_effect(system: System) -> Iterator[str]:
     own = own_members(type(system))
     if system.trusted:
         yield "trusted is for an application, which has no log of its own; use `agreement` instead of `learned`"
-    if not kind_declared_by(system).checks_answers:
+    if not has_client(system):
         for name in (name for name in NEED_CLIENTS if name in own):
             yield f"{name} has no effect without a client; remove it, or define connect(self, node, cluster)"
         return
@@ -156,7 +156,7 @@ def _names(system: System) -> Iterator[str]:
             CATCH_UP,
             PROGRESS,
             GAPS,
-            *([ACKNOWLEDGED, VALIDITY] if kind_declared_by(system).checks_answers else []),
+            *([ACKNOWLEDGED, VALIDITY] if has_client(system) else []),
         ],
         "excluded_faults": list(KINDS),
     }

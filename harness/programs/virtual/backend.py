@@ -228,7 +228,7 @@ class VirtualBackend:
     def _setup(self) -> Setup:
         # The network is gentle during start-up. ``start_clock`` applies the plan's settings.
         until_load = msgspec.structs.replace(self.plan.virtual, split_share=0.0, socket_buffer_bytes=0)
-        return Setup(
+        usual = Setup(
             seed=self.plan.seed,
             directory=str(self.directory),
             working_directory=self._clients_directory(),
@@ -236,7 +236,6 @@ class VirtualBackend:
             log_events=dict(self.system.log_events),
             log_files=log_files_of(self.system),
             line_patterns=patterns_of(self.system),
-            lines_by_process=kind_for(self.plan).checks_printed_lines,
             environment=dict(os.environ),
             trace=self._inspection.trace,
             trace_all=self._inspection.trace_all,
@@ -252,6 +251,7 @@ class VirtualBackend:
             shared_unix_sockets=self.plan.cluster.shared_unix_sockets,
             has_faults=bool(self.plan.faults or self.plan.storm),
         )
+        return kind_for(self.plan).virtual_setup(usual)
 
     def _resumed_setup(self) -> Setup:
         return self._setup()._replace(now_ns=self._tracer_ns)

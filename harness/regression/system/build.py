@@ -94,7 +94,7 @@ class Build:
 
     @property
     def counts_situations(self) -> bool:
-        return kind_for(self.bench.first_plan).checks_printed_lines
+        return kind_for(self.bench.first_plan).service().counts_situations
 
     @cached_property
     def scope(self) -> Scope:

@@ -101,9 +101,7 @@ def measure_costs(bench: Bench, scenario_and_seed: tuple[str, int]) -> CostRun:
     scenarios = kind_for(bench.first_plan).cost_scenarios()
     plan = bench.slowed(bench.plan(scenarios[scenario] | {"seed": seed}, f"the scenario {scenario!r}"))
     plan = replace(plan, virtual=replace(plan.virtual, lazy_leader=True))  # polls would count as the system's costs
-    has_clients = kind_for(plan).checks_answers
-    if has_clients:
-        plan = _with_easing_load(plan)
+    plan = kind_for(plan).with_cost_load(plan)
     with recorded(bench, plan, scenario) as (directory, results):
         rule = results.violations[0].rule if results.violations else ""
         if rule and bench.store is None and not known_findings_of(plan, rule, bench.known):
@@ -122,17 +120,17 @@ def measure_costs(bench: Bench, scenario_and_seed: tuple[str, int]) -> CostRun:
         seen = Seen(
             watched_lines(directory, plan, bench.watched), _contacted(directory, usage[0]["time_ns"] if usage else 0)
         )
-        rate = plan.workload.rate if has_clients and _has_timeouts(directory) else 0
+        rate = kind_for(plan).excessive_rate(plan, directory)
         return CostRun(sample, sentence, read_coverage(directory), opened, seen=seen, rule=rule, excessive_rate=rate)
 
 
-def _with_easing_load(plan: Plan) -> Plan:
+def with_easing_load(plan: Plan) -> Plan:
     """The load slows down after the measurement, so that a saturated system can work off its backlog."""
     operations = plan.workload.rate * plan.duration_ns / SECOND
     return replace(plan, workload=replace(plan.workload, slows_down=1 / operations))
 
 
-def _has_timeouts(run: Path) -> bool:
+def has_timeouts(run: Path) -> bool:
     return any(row.error == TIMED_OUT for row in RecordedRun(run).history())
 
 

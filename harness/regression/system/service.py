@@ -62,6 +62,8 @@ class Service:
     """How long a run must last before it shows the usual waits, if more load does not bring that about."""
     uses_gate_plans = True
     """Whether a change is also compared on the plans of ``system_plans``."""
+    counts_situations = False
+    """Whether the situations that the searches of both sides reach are compared."""
     shows_waiting_clients = False
     """Whether a failover also counts the latency during the absence, which includes the retries of the user's client."""
     aspects: Sequence[Aspect] = system_members.ASPECTS
@@ -126,7 +128,9 @@ class Service:
     def requests(self, case: Case, removed_ns: int) -> list[Request]:
         """Those that need the whole cluster, in the order in which they were sent. A node may answer reads alone."""
         names = case.roster.names
-        attempts = attempts_in(case.main_operations, case.started_ns, case.ended_ns, case.reads, with_nodes=True)
+        attempts = attempts_in(
+            case.main_operations, case.started_ns, case.ended_ns, case.reads, asked_node=lambda node: node
+        )
         return [
             Request(
                 one.sent_ns, names[one.node] if 0 <= one.node < len(names) else "", one.ended_ns if one.ok else None

@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 
 from harness.checkers.consistency_levels import ISOLATION, LEVELS
-from harness.system_kind import base_class_of, kind_declared_by
+from harness.system_kind import base_class_of, has_client, kind_declared_by, prints_log
 from harness.systems.image import Image
 from harness.systems.loading.hooks import (
     MAX_NODES,
@@ -59,7 +59,7 @@ def invalid_class(class_: type[System], file: Path, similarity: float) -> Iterat
     if not can_start:
         yield f"{subject} does not say how a node starts; add the method command(self, node, cluster)"
     can_connect = class_.connect is not System.connect or "connect_cluster" in own or has_hook(class_, "client_command")
-    if not can_connect and kind_declared_by(class_).checks_answers:
+    if not can_connect and (has_client(class_) or not prints_log(class_)):
         yield (
             f"{subject} does not say how a client connects; add the method connect(self, node, cluster), or declare "
             "`learned` if its nodes print what they decide"

@@ -10,7 +10,7 @@ from functools import cache
 from types import NoneType, UnionType
 from typing import Any, ClassVar
 
-from harness.system_kind import base_class_of, kind_declared_by
+from harness.system_kind import base_class_of, prints_log
 from harness.systems.loading.hooks import roles_of
 from harness.systems.printed_log import LOG_MEMBERS
 from harness.systems.system import System
@@ -51,7 +51,7 @@ def unusable_values(system: System) -> Iterator[str]:
 def _attributes(system: System) -> Iterator[tuple[str, Any, Any]]:
     for name, hint in annotations_of(base_class_of(system)).items():
         is_replaced = name == "nodes" and roles_of(system)
-        is_helper = name in LOG_MEMBERS and not kind_declared_by(system).checks_printed_lines
+        is_helper = name in LOG_MEMBERS and not prints_log(system)
         if name not in (*_CHECKED_BY_HOOKS, *_CHECKED_WITH_CONTENT) and not is_replaced and not is_helper:
             yield name, getattr(system, name), hint
 

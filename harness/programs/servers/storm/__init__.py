@@ -22,16 +22,10 @@ The search adapts to the program. ``effects`` checks what a stimulus has achieve
 is enough, and ``sizes`` and ``fitting`` find the system's limits.
 """
 
-from msgspec.structs import replace
-
 from harness.system_kind import kind_for
-from nemesis.plan import Plan, Storm
-from nemesis.strategies import fixed_scenarios
+from nemesis.plan import Plan
 from nemesis.strategies.frame import Frame
 
 
 def generate(seed: int, frame: Frame) -> Plan:
-    if not kind_for(frame.base).chained_faults:
-        return replace(fixed_scenarios.generate(seed, frame), strategy="storm")
-    plan = fixed_scenarios.without_faults(seed, "storm", frame)
-    return replace(plan, storm=Storm(), workload=replace(plan.workload, pinned=plan.workload.clients > 1))
+    return kind_for(frame.base).storm_plan(seed, frame)

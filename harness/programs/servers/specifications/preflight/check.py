@@ -28,7 +28,7 @@ from harness.record.rows import RecordedRun
 from harness.record.store import link_latest, new_run_directory
 from harness.runs.execute import execute
 from harness.runs.failure_inbox import deliver_even_if_withheld, reported_by_caller
-from harness.system_kind import kind_for
+from harness.system_kind import prints_log
 from harness.systems.loading.from_plan import system_of, system_used
 from harness.systems.loading.hooks import trusted_names
 from harness.workloads.catalogue import find_workload, with_options
@@ -76,7 +76,7 @@ def check_specification(description: Description, plan: Plan, backend: str, stor
 def _with_one_client(description: Description, plan: Plan) -> Plan:
     system = system_of(plan)
     rate = min(RATE, system.max_rate)
-    if trusted_names(system) or kind_for(plan).checks_printed_lines:
+    if trusted_names(system) or prints_log(system):
         rate = min(rate, APPLICATION_RATE * len(description.operations))
     uses_final_reads = bool(description.history_invariants)
     load = replace(
