@@ -16,6 +16,7 @@ lazy from msgspec.structs import replace
 lazy from harness.api import preparing
 lazy from harness.api.listener import Listener
 lazy from harness.api.planning import TaskMaker, task_of
+lazy from harness.backends.registry import BackendEntry
 lazy from harness.campaigns.tasks import Task
 lazy from harness.checkers.case import Case
 lazy from harness.checkers.outages.attribution import Witness
@@ -53,7 +54,7 @@ lazy from harness.runs.trial_result import Trial
 lazy from harness.systems.system import Cluster, System
 lazy from harness.workloads.workload import Workload
 lazy from nemesis.faults import Fault
-lazy from nemesis.plan import Pace, Plan, SystemUsed, clock_range, validation
+lazy from nemesis.plan import Pace, Plan, SystemUsed, clock_range, data, validation
 lazy from nemesis.plan.reproducer import Symptom, Wait
 lazy from nemesis.strategies import fixed_scenarios
 lazy from nemesis.strategies.frame import Frame
@@ -63,6 +64,7 @@ lazy from reports.model import RunModel
 lazy from reports.paxos import slot_grid
 
 CLIENT_HOOKS = ("connect", "connect_cluster", "client_command")
+PAXOS_DEPLOYMENTS = ("collapsed", "classic")
 
 type Options = dict[str, Any]
 """The normalized options of the public API that the user has set, by name."""
@@ -105,7 +107,21 @@ class SystemKind(ABC):
     gate_budget_s = 90.0
     """The processor time of each job in the gate's search of a user's system, unless ``--budget`` is given."""
 
+    # The cluster.
+
+    @abstractmethod
+    def members(self, cluster: data.Cluster) -> validation.Members:
+        """The name and role of every node, in the order of their ids."""
+
+    def cluster_of(self, deployment: data.Deployment, nodes: int, base: data.Cluster | None) -> data.Cluster:
+        """A cluster of that size for a strategy, which has started from ``base``."""
+        return data.Cluster(deployment=deployment, nodes=nodes)
+
     # Validating a plan.
+
+    def deployment_rules(self) -> validation.DeploymentRules:
+        """The rules for the fields of a plan that only some deployments have."""
+        return validation.DeploymentRules()
 
     @abstractmethod
     def plan_problems(self, plan: Plan, members: validation.Members) -> Iterable[str]:
@@ -204,6 +220,10 @@ class SystemKind(ABC):
     @abstractmethod
     def runner(self, backend: str) -> Runner:
         """What repeats a plan on that backend, to replay or shrink it."""
+
+    def doctor_command(self, usual: list[str], backend: BackendEntry, examples: Path) -> list[str]:
+        """The arguments of the small run with which ``torture doctor`` tries one of its backends."""
+        return usual
 
     def reads_may_lag(self, workload: type[Workload]) -> bool:
         """Whether the final reads of this workload get time to catch up."""
@@ -417,7 +437,7 @@ def kind_named(system: str | SystemUsed | None) -> SystemKind:
 
 def kind_deployed_as(deployment: str) -> SystemKind:
     """The most general kind that has this deployment."""
-    return BUILT_IN_PAXOS if deployment in BUILT_IN_PAXOS.deployments else ANY_PROGRAM
+    return BUILT_IN_PAXOS if deployment in PAXOS_DEPLOYMENTS else _program_kind("", False, deployment)
 
 
 def kind_declared_by(system: System | type[System]) -> AnyProgram:

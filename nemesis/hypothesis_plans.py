@@ -18,6 +18,7 @@ from nemesis.faults import KINDS, TARGETS, Fault, Parameter, ParameterSpec
 from nemesis.faults.fault import LONGEST_NS
 from nemesis.faults.messages import WITHIN
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, members
+from nemesis.plan.validation import rules_of
 from nemesis.strategies.frame import cluster_of
 from nemesis.strategies.moves import KINDS_AND_WEIGHTS, timeout_ns
 from nemesis.triggers import BLACK_BOX_ONLY, WATCHABLE, ordinal
@@ -112,16 +113,11 @@ def trigger_texts(cluster: Cluster, most: int = 100) -> st.SearchStrategy[str]:
 def _parameters(plan: Plan, specs: dict[str, ParameterSpec]) -> dict[str, st.SearchStrategy[Parameter]]:
     names = [name for name, _ in members(plan.cluster)]
     some_agent = st.sampled_from(["", *names])
+    specs = rules_of(plan).allowed(specs)
     parameters = {name: some_agent if name in ("peer", "by") else _parameter(spec) for name, spec in specs.items()}
     parameters.pop("calls", None)  # it needs a trigger on a file call
     if parameters.pop("in_flight", None) is not None:  # it needs an episode
         del parameters["spread_ns"], parameters["window_ns"]
-    if plan.cluster.deployment != "system":
-        parameters.pop("damage", None)  # the built-in Paxos supports only its default
-        if "unsynced" in parameters:
-            parameters["unsynced"] = st.sampled_from(
-                [mode for mode in specs["unsynced"].choices if mode != "reordered"]
-            )
     return parameters
 
 

@@ -7,7 +7,6 @@ reported like any other that fails. Everything that it writes goes to a temporar
 import os
 import shlex
 import subprocess
-import sys
 import tempfile
 from collections import deque
 from collections.abc import Iterator, Sequence
@@ -22,6 +21,7 @@ from harness.backends.probe.advice import COMMAND_INDENT, problem
 from harness.backends.python_command import ROOT, python
 from harness.commands.probes import Finding
 from harness.record.results import EXIT_USAGE
+from harness.system_kind import kind_deployed_as
 
 TRIAL_S = 120.0
 STOP_S = 5.0
@@ -52,14 +52,8 @@ def try_backends(entries: Sequence[BackendEntry]) -> Iterator[Finding]:
 
 
 def _arguments(entry: BackendEntry) -> list[str]:
-    if "maelstrom" in entry.deployments:
-        backend = "virtual" if entry.deterministic else "real-time"
-        options = ["--backend", backend, "-w", "echo", "--node-count", "1", "--rate", "20", "--no-report"]
-        return ["maelstrom", *options, "--bin", sys.executable, str(EXAMPLES / "echo_node.py")]
-    arguments = ["run", "--backend", entry.name, *_SMALL_RUN]
-    if "system" in entry.deployments:
-        arguments += ["--system", shlex.quote(str(EXAMPLES / "my_store.py"))]
-    return arguments
+    usual = ["run", "--backend", entry.name, *_SMALL_RUN]
+    return kind_deployed_as(entry.deployments[0]).doctor_command(usual, entry, EXAMPLES)
 
 
 def _wrapped_command(words: list[str]) -> str:

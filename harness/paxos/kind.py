@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Mapping, Sequence
 lazy from pathlib import Path
 
-from harness.system_kind import Options, SystemKind
+from harness.system_kind import PAXOS_DEPLOYMENTS, Options, SystemKind
 lazy from harness.api.explaining import explain_in_report
 lazy from harness.api.listener import Listener
 lazy from harness.api.planning import TaskMaker
@@ -28,7 +28,7 @@ lazy from harness.runs.run import ProcedureClass
 lazy from harness.runs.workers.pool import WORKER_BYTES
 lazy from harness.runs.workers.transfer import code_hash
 lazy from nemesis.faults import Fault
-lazy from nemesis.plan import Plan, SystemUsed, clock_range, episode_validation, validation
+lazy from nemesis.plan import Plan, SystemUsed, clock_range, data, episode_validation, validation
 lazy from nemesis.plan.reproducer import Symptom
 lazy from nemesis.strategy import Strategy
 
@@ -37,10 +37,21 @@ class BuiltInPaxos(SystemKind):
     """It is tested when the user names no system. Its nodes trace each step, and it has a simulator of its own."""
 
     name = "multi-paxos"
-    deployments = ("collapsed", "classic")
+    deployments = PAXOS_DEPLOYMENTS
     inapplicable_faults = ("clients", "lifecycle", "simulation", "corrupt/truncated", "corrupt/misdirected")
     weak_reads = ("local-read",)
     history_model = "multi-paxos"
+
+    def members(self, cluster: data.Cluster) -> validation.Members:
+        if cluster.deployment == "collapsed":
+            return [(f"r{number}", "replica") for number in range(cluster.nodes + cluster.spares)]
+        counts = {"proposer": cluster.proposers, "acceptor": cluster.acceptors, "learner": cluster.learners}
+        return [(f"{role[0]}{number}", role) for role, count in counts.items() for number in range(count)]
+
+    def cluster_of(self, deployment: data.Deployment, nodes: int, base: data.Cluster | None) -> data.Cluster:
+        if deployment == "classic":
+            return data.Cluster(deployment="classic", proposers=2, acceptors=nodes, learners=2)
+        return super().cluster_of(deployment, nodes, base)
 
     def plan_problems(self, plan: Plan, members: validation.Members) -> Iterable[str]:
         return validation.clockless_plan_problems(plan, members)

@@ -4,12 +4,14 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from types import ModuleType
 from typing import Any
+lazy import shlex
 lazy from pathlib import Path
 
 lazy from msgspec.structs import replace
 
 from harness.system_kind import Options, SystemKind
 lazy from harness.api import planning
+lazy from harness.backends.registry import BackendEntry
 lazy from harness.campaigns import advice
 lazy from harness.checkers import registry
 lazy from harness.checkers.case import Case
@@ -38,7 +40,7 @@ lazy from harness.systems.loading import from_plan
 lazy from harness.systems.system import Cluster, System
 lazy from harness.systems.validation import member_checks
 lazy from nemesis.faults import Fault
-lazy from nemesis.plan import Plan, Storm, SystemUsed, clock_range, episode_validation, validation
+lazy from nemesis.plan import Plan, Storm, SystemUsed, clock_range, data, episode_validation, validation
 lazy from nemesis.plan.reproducer import Symptom
 lazy from nemesis.strategies import catalogue, fixed_scenarios
 lazy from nemesis.strategies.frame import Frame
@@ -52,6 +54,20 @@ class AnyProgram(SystemKind):
     name = "black-box"
     deployments: tuple[str, ...] = ("system",)
     inapplicable_faults: tuple[str, ...] = ("members", "memory")
+
+    def members(self, cluster: data.Cluster) -> validation.Members:
+        if cluster.roles:
+            return [(name, "replica") for name in data.named_by_role(cluster)]
+        return [(f"n{number + 1}", "replica") for number in range(cluster.nodes)]
+
+    def cluster_of(self, deployment: data.Deployment, nodes: int, base: data.Cluster | None) -> data.Cluster:
+        """The system keeps the roles and the network that it has in ``base``."""
+        if base is not None and base.deployment == deployment:
+            return replace(base, nodes=nodes)
+        return super().cluster_of(deployment, nodes, base)
+
+    def deployment_rules(self) -> validation.DeploymentRules:
+        return validation.SystemFileRules()
 
     def plan_problems(self, plan: Plan, members: validation.Members) -> Iterable[str]:
         if plan.workload.malformed:
@@ -109,6 +125,9 @@ class AnyProgram(SystemKind):
 
     def runner(self, backend: str) -> Runner:
         return RecordedRunner(backend)
+
+    def doctor_command(self, usual: list[str], backend: BackendEntry, examples: Path) -> list[str]:
+        return [*usual, "--system", shlex.quote(str(examples / "my_store.py"))]
 
     def keeping_unmasked_logs(self, run: Path) -> AbstractContextManager[None]:
         return unmasked_logs.keeping_unmasked_logs(run)

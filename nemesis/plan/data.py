@@ -10,6 +10,7 @@ from typing import Any, Literal
 
 import msgspec
 
+from harness.system_kind import kind_deployed_as
 from nemesis.faults import Fault
 from nemesis.plan.client_script import Call
 from nemesis.plan.clockless_steps import Step
@@ -504,19 +505,10 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 def members(cluster: Cluster) -> list[tuple[str, str]]:
     """(name, role) of every node, in the order of their ids."""
-    if cluster.deployment == "collapsed":
-        return [(f"r{number}", "replica") for number in range(cluster.nodes + cluster.spares)]
-    if cluster.deployment == "system" and cluster.roles:
-        return [(name, "replica") for name in _named_by_role(cluster)]
-    if cluster.deployment == "system":
-        return [(f"n{number + 1}", "replica") for number in range(cluster.nodes)]
-    if cluster.deployment == "maelstrom":
-        return [(name, "replica") for name in cluster.names or [f"n{number}" for number in range(cluster.nodes)]]
-    counts = {"proposer": cluster.proposers, "acceptor": cluster.acceptors, "learner": cluster.learners}
-    return [(f"{role[0]}{number}", role) for role, count in counts.items() for number in range(count)]
+    return kind_deployed_as(cluster.deployment).members(cluster)
 
 
-def _named_by_role(cluster: Cluster) -> list[str]:
+def named_by_role(cluster: Cluster) -> list[str]:
     counts = dict(cluster.roles)
     first, *others = counts
     counts[first] = cluster.nodes - sum(counts[role] for role in others)

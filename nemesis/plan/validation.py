@@ -2,11 +2,11 @@
 
 import math
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
-from harness.system_kind import kind_for
+from harness.system_kind import kind_deployed_as, kind_for
 from harness.text.times import planned_span
 from nemesis.faults import (
     ALL_CLIENTS,
@@ -86,6 +86,70 @@ _NAME = re.compile(r"\w[\w.-]*")
 """A plan's name becomes a directory in the run store, so it must not be a path."""
 
 
+class DeploymentRules:
+    """Each method yields the problems of a field that the plan uses. This class refuses those of other deployments."""
+
+    def names(self, names: Sequence[str], nodes: int) -> Iterable[str]:
+        yield "cluster.names: only Maelstrom nodes can be named"
+
+    def storm(self) -> Iterable[str]:
+        yield "storm: this strategy needs --system; choose another strategy for the built-in Paxos"
+
+    def calls(self) -> Iterable[str]:
+        yield "calls: a script needs a system with a specification; name one with --system, or remove the calls"
+
+    def while_forming(self, where: str) -> Iterable[str]:
+        yield f"{where}.while_forming: needs a plan with a system"
+
+    def damage(self, where: str, fault: Fault) -> Iterable[str]:
+        damage = fault.params.get("damage")
+        if fault.kind == "corrupt" and damage in ("truncated", "misdirected"):
+            yield (
+                f'{where}.params.damage: "{damage}" needs a plan with a system; the built-in Paxos supports only "bit"'
+            )
+        if fault.params.get("unsynced") == "reordered":
+            yield (
+                f'{where}.params.unsynced: "reordered" needs a plan with a system; for the built-in Paxos, use '
+                '"scattered"'
+            )
+
+    def allowed(self, specs: dict[str, ParameterSpec]) -> dict[str, ParameterSpec]:
+        """The parameters of a kind of fault, without what ``damage`` refuses."""
+        allowed = {name: spec for name, spec in specs.items() if name != "damage"}
+        if "unsynced" in allowed:
+            modes = tuple(mode for mode in specs["unsynced"].choices if mode != "reordered")
+            allowed["unsynced"] = replace(specs["unsynced"], choices=modes)
+        return allowed
+
+
+class SystemFileRules(DeploymentRules):
+    def storm(self) -> Iterable[str]:
+        return ()
+
+    def calls(self) -> Iterable[str]:
+        return ()
+
+    def while_forming(self, where: str) -> Iterable[str]:
+        return ()
+
+    def damage(self, where: str, fault: Fault) -> Iterable[str]:
+        return ()
+
+    def allowed(self, specs: dict[str, ParameterSpec]) -> dict[str, ParameterSpec]:
+        return specs
+
+
+class NamedNodeRules(DeploymentRules):
+    def names(self, names: Sequence[str], nodes: int) -> Iterable[str]:
+        if not len(set(names)) == len(names) == nodes:
+            yield f"cluster.names: expected {nodes} different names, found {', '.join(names)}"
+
+
+def rules_of(plan: Plan) -> DeploymentRules:
+    """They follow the deployment, even if the plan's system does not fit it."""
+    return kind_deployed_as(plan.cluster.deployment).deployment_rules()
+
+
 def problems(plan: Plan, members: Members, functions: Iterable[str]) -> Iterator[str]:
     """All problems of a plan. ``functions``: the operations that a workload may use."""
     if not is_name(plan.name):
@@ -119,7 +183,7 @@ def problems(plan: Plan, members: Members, functions: Iterable[str]) -> Iterator
         where = f"faults[{index}]"
         with_names = _without_aliases(fault, members)
         yield from _process(where, fault, plan)
-        yield from _damage(where, fault, plan)
+        yield from rules_of(plan).damage(where, fault)
         yield from _single_call(where, fault)
         yield from _while_forming(where, fault, plan)
         yield from system_kind.fault_problems(where, fault)
@@ -171,19 +235,10 @@ def _process(where: str, fault: Fault, plan: Plan) -> Iterator[str]:
         yield f"{where}.process: {problem}"
 
 
-def _damage(where: str, fault: Fault, plan: Plan) -> Iterator[str]:
-    damage = fault.params.get("damage")
-    if fault.kind == "corrupt" and damage in ("truncated", "misdirected") and plan.cluster.deployment != "system":
-        yield f'{where}.params.damage: "{damage}" needs a plan with a system; the built-in Paxos supports only "bit"'
-    if fault.params.get("unsynced") == "reordered" and plan.cluster.deployment != "system":
-        yield f'{where}.params.unsynced: "reordered" needs a plan with a system; for the built-in Paxos, use "scattered"'
-
-
 def _while_forming(where: str, fault: Fault, plan: Plan) -> Iterator[str]:
     if not fault.while_forming:
         return
-    if plan.cluster.deployment != "system":
-        yield f"{where}.while_forming: needs a plan with a system"
+    yield from rules_of(plan).while_forming(where)
     if fault.kind not in KINDS_WHILE_FORMING:
         yield f"{where}.while_forming: only for {_list(KINDS_WHILE_FORMING)}, not for {fault.kind}"
     if fault.until is not None or fault.from_ns is not None or fault.name:
@@ -193,8 +248,7 @@ def _while_forming(where: str, fault: Fault, plan: Plan) -> Iterator[str]:
 def _storm(plan: Plan) -> Iterator[str]:
     if plan.storm is None:
         return
-    if plan.cluster.deployment != "system":
-        yield "storm: this strategy needs --system; choose another strategy for the built-in Paxos"
+    yield from rules_of(plan).storm()
     for kind in plan.storm.kinds:
         if kind not in KINDS:
             yield f"storm.kinds: {unknown_name('fault', kind, KINDS)}"
@@ -219,8 +273,7 @@ def clockless_plan_problems(plan: Plan, members: Members) -> Iterator[str]:
 def _calls(plan: Plan, members: Members) -> Iterator[str]:
     if not plan.calls:
         return
-    if plan.cluster.deployment != "system":
-        yield "calls: a script needs a system with a specification; name one with --system, or remove the calls"
+    yield from rules_of(plan).calls()
     if plan.storm is not None:
         yield "calls: generated faults need a generated load; list the faults in the plan, or remove the calls"
     for index, fault in enumerate(plan.faults):
@@ -287,10 +340,8 @@ def _names(plan: Plan) -> Iterator[str]:
         if not is_name(role) or "." in role or count < 1:
             yield f"cluster.roles: {role!r} must be a name of letters, digits, '_' and '-', with at least one node"
     names = plan.cluster.names
-    if names and plan.cluster.deployment != "maelstrom":
-        yield "cluster.names: only Maelstrom nodes can be named"
-    elif names and not len(set(names)) == len(names) == plan.cluster.nodes:
-        yield f"cluster.names: expected {plan.cluster.nodes} different names, found {', '.join(names)}"
+    if names:
+        yield from rules_of(plan).names(names, plan.cluster.nodes)
     for name in names:
         if not re.fullmatch(r"\w[\w-]{0,63}", name, re.ASCII):
             yield f"cluster.names: {name!r} cannot name a node; use letters, digits, '_' and '-'"

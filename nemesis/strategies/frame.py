@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
+from harness.system_kind import kind_deployed_as
 from nemesis.draws import Draw, between, choice, stream, weighted
 from nemesis.faults import Fault
 from nemesis.faults.fault import UNTIL_THE_END
@@ -147,11 +148,7 @@ def is_adaptive(seed: int, frame: Frame) -> bool:
 
 def cluster_of(deployment: Deployment, nodes: int, base: Cluster | None = None) -> Cluster:
     """A user's system keeps the roles and the network that it has in ``base``."""
-    if base is not None and deployment == base.deployment == "system":
-        return replace(base, nodes=nodes)
-    if deployment != "classic":
-        return Cluster(deployment=deployment, nodes=nodes)
-    return Cluster(deployment="classic", proposers=2, acceptors=nodes, learners=2)
+    return kind_deployed_as(deployment).cluster_of(deployment, nodes, base)
 
 
 def stragglers(plan: Plan, draw: Draw) -> Fault:
