@@ -5,8 +5,6 @@ from types import ModuleType
 from typing import Any
 lazy from pathlib import Path
 
-lazy from msgspec.structs import replace
-
 from harness.programs.kind import AnyProgram
 from harness.system_kind import OwnSteps, TryOut
 lazy from harness.api.listener import Listener
@@ -103,7 +101,7 @@ class PrintsItsLog(AnyProgram):
 
     def virtual_setup(self, usual: Setup) -> Setup:
         """The checks need exact times, and the process of each line."""
-        return replace(usual, lines_by_process=True)
+        return usual._replace(lines_by_process=True)
 
     def client_code(self) -> Sequence[ModuleType]:
         return *super().client_code(), system_mistakes, submissions

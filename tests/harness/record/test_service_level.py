@@ -218,7 +218,7 @@ def test_attempt_waits_from_its_due_time_until_its_completion_or_the_end(with_no
         Operation("fail", 160, 2, 0, "write", "x"),
         Operation("info", 170, 4, 0, "write", "x"),
     ]
-    options = {"with_nodes": True} if with_nodes else {}
+    options = {"asked_node": lambda node: node} if with_nodes else {}
     assert attempts_in(history, 100, 200, weak_reads={"read"}, **options) == [
         Attempt(10, 20, 50, True, is_read=True, is_weak=True, node=2 if with_nodes else NO_NODE),
         Attempt(30, 30, 60, False),
