@@ -101,6 +101,12 @@ class DeploymentRules:
     def while_forming(self, where: str) -> Iterable[str]:
         yield f"{where}.while_forming: needs a plan with a system"
 
+    def process(self, where: str) -> Iterable[str]:
+        yield f"{where}.process: only a system file can name processes"
+
+    def role(self, where: str, name: str, members: Members) -> Iterable[str]:
+        return _role(where, name, members)
+
     def damage(self, where: str, fault: Fault) -> Iterable[str]:
         damage = fault.params.get("damage")
         if fault.kind == "corrupt" and damage in ("truncated", "misdirected"):
@@ -130,6 +136,13 @@ class SystemFileRules(DeploymentRules):
         return ()
 
     def while_forming(self, where: str) -> Iterable[str]:
+        return ()
+
+    def process(self, where: str) -> Iterable[str]:
+        return ()
+
+    def role(self, where: str, name: str, members: Members) -> Iterable[str]:
+        """A system's own roles are checked when it is loaded."""
         return ()
 
     def damage(self, where: str, fault: Fault) -> Iterable[str]:
@@ -227,8 +240,8 @@ def _process(where: str, fault: Fault, plan: Plan) -> Iterator[str]:
             f"{where}.process: {fault.kind} affects a whole node; the faults that can target one process are "
             f"{_list(KINDS_ON_PROCESS)}"
         )
-    elif fault.process and plan.cluster.deployment != "system":
-        yield f"{where}.process: only a system file can name processes"
+    elif fault.process and (refusals := list(rules_of(plan).process(where))):
+        yield from refusals
     elif is_child(fault.process) and fault.kind not in KINDS_ON_CHILD:
         yield f"{where}.process: the faults that can target a child are {_list(KINDS_ON_CHILD)}, not {fault.kind}"
     elif is_child(fault.process) and (problem := selector_problem(fault.process)):
@@ -424,7 +437,7 @@ def _fault(where: str, fault: Fault, plan: Plan, members: Members) -> Iterator[s
         yield (
             f"{where}.duration_ns: {kind.name} with duration 0 has no effect; give a duration, or -1 (until the end)"
         )
-    yield from _target(f"{where}.target", fault, members, has_own_roles=plan.cluster.deployment == "system")
+    yield from _target(f"{where}.target", fault, members, rules_of(plan))
     if kind is not None:
         yield from _fault_params(where, fault, members)
 
@@ -488,12 +501,11 @@ def _bound(bound: float, is_time: bool) -> str:
     return f"{bound} ({planned_span(int(bound))})" if is_time and bound else f"{bound:.15g}"
 
 
-def _target(where: str, fault: Fault, members: Members, has_own_roles: bool) -> Iterator[str]:
+def _target(where: str, fault: Fault, members: Members, rules: DeploymentRules) -> Iterator[str]:
     kind, colon, name = fault.target.partition(":")
     simple = [target for target in TARGETS if ":" not in target]
     if colon and kind == "role":
-        if not has_own_roles:  # a system's own roles are checked when it is loaded
-            yield from _role(where, name, members)
+        yield from rules.role(where, name, members)
     elif colon and kind in ("agent", "others"):
         for agent in name.split(","):
             if agent not in dict(members):
