@@ -65,6 +65,7 @@ lazy from reports.paxos import slot_grid
 
 CLIENT_HOOKS = ("connect", "connect_cluster", "client_command")
 PAXOS_DEPLOYMENTS = ("collapsed", "classic")
+"""The layouts of the built-in Paxos."""
 
 type Options = dict[str, Any]
 """The normalized options of the public API that the user has set, by name."""

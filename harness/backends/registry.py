@@ -6,6 +6,7 @@ from typing import Any
 from harness.backends.entry import BackendEntry
 from harness.backends.probe.abilities import why_no_boxes, why_no_virtual_time
 from harness.errors import UserError
+from harness.system_kind import PAXOS_DEPLOYMENTS
 from nemesis.faults.custom import NEEDS_REAL_TIME, has_custom_fault
 from nemesis.plan import Plan
 from nemesis.suggest import did_you_mean
@@ -17,8 +18,6 @@ lazy from harness.programs.boxes.backend import BoxesBackend
 lazy from harness.programs.virtual.backend import VirtualBackend
 lazy from harness.programs.virtual.kernel import call_log
 
-PAXOS = ("collapsed", "classic")
-"""The deployments of the built-in Paxos."""
 BACKENDS = {
     entry.name: entry
     for entry in (
@@ -54,12 +53,14 @@ BACKENDS = {
             short_name="virtual",
             why_not_here=why_no_virtual_time,
         ),
-        BackendEntry("processes", "the built-in Paxos as processes, in real time", lambda: ProcessesBackend, PAXOS),
+        BackendEntry(
+            "processes", "the built-in Paxos as processes, in real time", lambda: ProcessesBackend, PAXOS_DEPLOYMENTS
+        ),
         BackendEntry(
             "simulator",
             "the built-in Paxos in one process, in virtual time",
             None,
-            PAXOS,
+            PAXOS_DEPLOYMENTS,
             deterministic=True,
             own_loop=lambda plan, directory: simulated_run.write_simulated_run(plan, directory),
             plays_steps=True,
@@ -68,7 +69,7 @@ BACKENDS = {
             "lockstep",
             "the built-in Paxos as processes driven by the simulator",
             None,
-            PAXOS,
+            PAXOS_DEPLOYMENTS,
             deterministic=True,
             own_loop=lambda plan, directory: simulated_run.write_lockstep_run(plan, directory),
         ),
