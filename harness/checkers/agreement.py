@@ -76,7 +76,7 @@ class LearnedValues[Instance: Hashable, Evidence]:
 
     def coverage(self, unit: str) -> Coverage:
         """Only an instance that two learners have learned is evidence."""
-        why = "only one learner learned the others" if self.compared else "no two learners learned the same one"
+        why = "no two learners learned the same one" if self.first and not self.compared else ""
         return Coverage(len(self.compared), len(self.first), unit, why=why, optional=True)
 
     def missed_by(self, learner: str) -> list[Instance]:

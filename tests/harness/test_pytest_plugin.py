@@ -7,7 +7,6 @@ from xml.etree import ElementTree
 
 import pytest
 
-from harness.api import running
 from harness.api.pytest_fixture import PASSES_TO_FORGET
 from harness.paxos.simulated_run import write_simulated_run
 from harness.runs.result import RunResult
@@ -49,7 +48,7 @@ def recorded(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def runs(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch, recorded: Path) -> Runs:
     store = shutil.copytree(recorded, pytester.path / "runs")
     made = Runs(store / "broken", store / "whole")
-    monkeypatch.setattr(running, "run", made.run)
+    monkeypatch.setattr("harness.api.pytest_fixture.run", made.run)
     pytester.makepyfile(TEST)
     pytester.path.joinpath("my_store.py").touch()
     return made

@@ -99,6 +99,7 @@ def test_generic_code_never_branches_on_the_system_under_test() -> None:
         "nemesis.plan.data",
         "harness.systems.loading.from_plan",
         "harness.devtools",
+        "harness.stored.module_paths",
     )
     found = [
         f"{module}: {line.strip()}"

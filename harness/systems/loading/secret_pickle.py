@@ -18,7 +18,6 @@ from pathlib import Path
 from types import CodeType, FunctionType, LazyImportType, ModuleType
 from typing import Any
 
-from cloudpickle.cloudpickle import subimport
 lazy import cloudpickle
 
 from harness.record.redaction.credentials import can_be_secret, is_plain_word
@@ -142,7 +141,7 @@ def _import_stored(name: str) -> ModuleType:
 
 class _Unpickler(pickle.Unpickler):
     def find_class(self, module: str, name: str) -> object:
-        if (module, name) == (subimport.__module__, subimport.__name__):  # cloudpickle stores a module as this call
+        if (module, name) == ("cloudpickle.cloudpickle", "subimport"):  # cloudpickle stores a module as this call
             return _import_stored
         return super().find_class(current_module(module), name)
 

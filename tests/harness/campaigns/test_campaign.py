@@ -247,7 +247,7 @@ def fail_seed_3(monkeypatch: pytest.MonkeyPatch, why: Exception) -> None:
             raise why
         return simulate(plan, **options)
 
-    monkeypatch.setattr(simulation, "simulate", short_of_something)
+    monkeypatch.setattr("harness.paxos.runners.simulate", short_of_something)
 
 
 @pytest.mark.slow

@@ -316,7 +316,7 @@ def test_campaign_prints_its_findings_even_if_the_disk_is_full(call: Call, monke
     def refuse(*_: object, **__: object) -> None:
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
-    monkeypatch.setattr("harness.paxos.simulated_run.write_simulated_run", refuse)
+    monkeypatch.setattr("harness.paxos.runners.write_simulated_run", refuse)
     ended = call(
         "simulate", *SHORT, "--runs", 2, "--fail-fast", "--jobs", 1, "--strategy", "no-faults", "--mutant", "P01"
     )
@@ -329,7 +329,7 @@ def test_harness_error_exits_with_70(call: Call, good: Path, monkeypatch: pytest
     def broken(*args: object, **options: object) -> None:
         raise RuntimeError("never seen before")
 
-    monkeypatch.setattr("harness.paxos.backends.simulated.simulation.simulate", broken)
+    monkeypatch.setattr("harness.paxos.runners.simulate", broken)
     ended = call("replay", good)
     assert ended.code == 70
     assert "never seen before" in ended.err

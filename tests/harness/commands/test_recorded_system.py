@@ -62,12 +62,9 @@ def _nothing_really_runs(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Non
     monkeypatch.setattr(
         "harness.paxos.shrinking.SimulatorTactics._simulate", lambda _, plan: about_to_run(plan, "simulator")
     )
-    monkeypatch.setattr(
-        "harness.paxos.backends.simulated.simulation.simulate", lambda plan, **_: about_to_run(plan, "simulator")
-    )
-    monkeypatch.setattr(
-        "harness.paxos.backends.lockstep.simulation.run_in_lockstep", lambda plan, **_: about_to_run(plan, "lockstep")
-    )
+    monkeypatch.setattr("harness.paxos.runners.simulate", lambda plan, **_: about_to_run(plan, "simulator"))
+    for module in ("runners", "simulated_run"):
+        monkeypatch.setattr(f"harness.paxos.{module}.run_in_lockstep", lambda plan, **_: about_to_run(plan, "lockstep"))
 
 
 @pytest.mark.sampled

@@ -66,7 +66,7 @@ def test_trouble_while_measuring_the_leader_faults_keeps_the_verdict(error, exit
     def broken(_):
         raise error
 
-    monkeypatch.setattr("reports.loading.load", broken)
+    monkeypatch.setattr(driver, "load", broken)
     monkeypatch.setattr(driver, "_run_part", lambda part, _: (Outcome(part.title, 1, run=tmp_path), False))
 
     outcomes = driver.run_parts(configured_parts(1, words())[1:3])
