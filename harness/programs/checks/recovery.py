@@ -104,13 +104,13 @@ def check(case: Case) -> CheckResult:
     failed = [row for row in verified if row.evidence["outcome"] == FAILED]
     stuck = [violation for row in failed for violation in stuck_operations(case, row)]
     lost, excused = _lost_nodes(case, bound_s)
-    stalls, doubts = _without_slow_host(case, stalled_majority.stalls(case))
+    stalls, doubts = without_slow_host(case, stalled_majority.stalls(case))
     unwritable, excused_keys = unwritable_keys.find(case)
     excused += excused_keys
     outages = [*stalls, *stuck, *_no_progress(case, bound_s), *lost, *unwritable, *_stalled_consumers(case, bound_s)]
     outages += excused_outages.unearned(case)
     if not outages:
-        outages, quiet_doubts = _without_slow_host(case, quiet_stalls.first_stall(case, case.healed_ns))
+        outages, quiet_doubts = without_slow_host(case, quiet_stalls.first_stall(case, case.healed_ns))
         doubts += quiet_doubts
     violations = list(ended_nodes(case))
     doubts += starvation(case)
@@ -162,19 +162,24 @@ def starvation(case: Case) -> Iterable[Excuse]:
         yield _starved(starved["waited_ns"], starved["starved_ns"])
 
 
-def _without_slow_host(case: Case, stalls: Iterable[Violation]) -> tuple[list[Violation], list[Excuse]]:
+def without_slow_host(case: Case, stalls: Iterable[Violation]) -> tuple[list[Violation], list[Excuse]]:
     """The run did not wait for these stalls to end, so it could not extend their limit while the nodes were starved."""
-    increases = [pair for row in notes(case, HOST_STALLS) for pair in row.evidence.get("starved", ())]
-    limit_ns = case.plan.settle_ns
     certain = []
     doubts = []
     for stall in stalls:
-        starved_ns = sum(more_ns for time_ns, more_ns in increases if 0 <= stall.time_ns - time_ns <= limit_ns)
-        if starved_ns > NOTABLE_STARVATION * limit_ns:
-            doubts.append(_starved(limit_ns, starved_ns))
+        if doubt := slow_host_before(case, stall.time_ns):
+            doubts.append(doubt)
         else:
             certain.append(stall)
     return certain, doubts
+
+
+def slow_host_before(case: Case, overdue_ns: int) -> Excuse | None:
+    """The excuse for a stall that became overdue at this time, if the nodes were starved while it lasted."""
+    increases = [pair for row in notes(case, HOST_STALLS) for pair in row.evidence.get("starved", ())]
+    limit_ns = case.plan.settle_ns
+    starved_ns = sum(more_ns for time_ns, more_ns in increases if 0 <= overdue_ns - time_ns <= limit_ns)
+    return _starved(limit_ns, starved_ns) if starved_ns > NOTABLE_STARVATION * limit_ns else None
 
 
 def _starved(waited_ns: int, starved_ns: int) -> Excuse:

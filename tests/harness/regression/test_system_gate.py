@@ -39,9 +39,7 @@ def gate(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.Capture
 
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("harness.regression.gate.measure", recovers_as_fast_as_it_times_out)
-    monkeypatch.setattr(
-        "harness.commands.gate.measure_for_baseline", lambda *_: ()
-    )  # as in an older baseline
+    monkeypatch.setattr("harness.commands.gate.measure_for_baseline", lambda *_: ())  # as in an older baseline
     monkeypatch.setattr(
         "harness.regression.system.judge.judge_with_baseline", lambda _request, _baseline, result: result
     )

@@ -582,10 +582,16 @@ def check_progress(case: Case) -> CheckResult:
     if record.declared.received and record.decisions and not record.steps("received"):
         return CheckResult(PROGRESS, Verdict.INCONCLUSIVE, no_match(record, "received"), about=ABOUT_PROGRESS)
     is_demanded = PROGRESS not in record.declared.waived
-    if is_demanded and (violations := list(stalls(case))):
+    violations, doubts = recovery.without_slow_host(case, stalls(case) if is_demanded else ())
+    if violations:
         return conclude(PROGRESS, ABOUT_PROGRESS, case, (), _with_advice(liveness, PROGRESS, violations), "")
     summary = "values were learned despite the faults"
-    return _result(case, liveness, PROGRESS, ABOUT_PROGRESS, summary, liveness.progress())
+    result = _result(case, liveness, PROGRESS, ABOUT_PROGRESS, summary, liveness.progress())
+    if doubts and not result.violations:
+        return CheckResult(
+            PROGRESS, Verdict.INCONCLUSIVE, doubts[0].example, about=ABOUT_PROGRESS, excused=(doubts[0],)
+        )
+    return result
 
 
 def check_catch_up(case: Case) -> CheckResult:
@@ -662,5 +668,7 @@ def _caused_by_harness(case: Case, overdue: Sequence[Debt], earlier: Sequence[Vi
     """Neither later damage nor a starved final wait explains an earlier stall or an exit."""
     lasting = [*earlier, *(debt.violation for debt in overdue if not debt.can_be_paid)]
     if lasting:
-        return recovery.excuse_for_damage(case, min(violation.time_ns for violation in lasting))
+        began_ns = min(violation.time_ns for violation in lasting)
+        slow_host = recovery.slow_host_before(case, began_ns + case.plan.settle_ns) if earlier and not overdue else None
+        return recovery.excuse_for_damage(case, began_ns) or slow_host
     return recovery.excuse_for_damage(case, case.ended_ns) or next(iter(recovery.starvation(case)), None)

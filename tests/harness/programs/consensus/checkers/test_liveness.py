@@ -11,6 +11,7 @@ from harness.programs.consensus.checkers import liveness, quiet_periods
 from harness.programs.consensus.checkers.demands import consensus_demands
 from harness.record.excuses import UNLEARNED_INSTANCE, Excuse
 from harness.record.line_authors import note_author
+from harness.record.outage_causes import HOST_STALLS
 from harness.record.properties import Property, Status
 from harness.record.results import Verdict
 from harness.record.rows import FaultEvent
@@ -505,6 +506,17 @@ def test_stall_is_judged_before_a_later_fault_cures_it(run, check, silent, fault
             is_late = node in silent and 1 < at_s < 9.5
             run.log(9.5 if is_late else at_s, f"learned {instance} v{instance}", (node,))
     assert run.verdict(check) is (Verdict.FAIL if is_stalled else Verdict.PASS)
+
+
+@pytest.mark.parametrize(
+    ("starved_at_s", "expected"), [([2, 3, 4], Verdict.INCONCLUSIVE), ([20, 21, 22], Verdict.FAIL)]
+)
+def test_stall_between_faults_on_a_slow_host_is_no_violation(run, starved_at_s, expected):
+    for instance, at_s in enumerate([*(half / 2 for half in range(2, 20)), 12]):
+        run.log(at_s - 0.1, f"submitting v{instance}")
+        run.log(9.5 if 1 < at_s < 9.5 else at_s, f"learned {instance} v{instance}", NODES)
+    run.note(25, HOST_STALLS, stalls=[], starved=[(ns(at_s), SECOND) for at_s in starved_at_s])
+    assert run.verdict(PROGRESS) is expected
 
 
 def test_idle_period_and_a_dropped_value_are_no_stall(run):
