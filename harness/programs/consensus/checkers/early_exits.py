@@ -82,7 +82,10 @@ def _need_for(case: Case, ended: _AgentExit) -> str:
     if (declared.has_load or declared.has_clients) and not declared.single_decree:
         return "values were still being submitted"
     firsts_ns = (first.evidence.time_ns for first in record.values.first.values())
-    if ended.only_votes and max(firsts_ns, default=0) > ended.exit.time_ns + SHUTDOWN_NS:
+    has_late_decision = max(firsts_ns, default=0) > ended.exit.time_ns + SHUTDOWN_NS
+    later_requests = (request for request in record.requests if request.time_ns > ended.exit.time_ns)
+    has_new_value = any(request.learned_ns is not None for request in later_requests)
+    if ended.only_votes and (has_late_decision or has_new_value):
         return "the other agents had more values to decide"
     return ""
 

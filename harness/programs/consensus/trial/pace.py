@@ -117,8 +117,17 @@ def measure_pace(calm: Observed, model: FaultModel, max_rate: float, run: Run) -
             return pace if pace.waited_ns else replace(pace, waited_ns=calm.length_ns)
         pace = _with_probe(pace, probe, removal)
         if pace.removal or not pace.waited_ns:
+            if pace.removal != "kill" and "kill" in _removals(model) and _has_stalled(probe):
+                run(_probe_plan(calm.case.plan, gap_ns, list(_probe_faults(calm, model, pace, "kill"))))
             break
     return pace
+
+
+def _has_stalled(probe: Observed) -> bool:
+    """Whether the others learned too little without an agent. Their votes may still have shown a takeover."""
+    planned = probe.case.plan.faults
+    absences = (fault for fault in Recording(probe.case).faults if fault.index >= 0 and planned[fault.index].until)
+    return any(len(_decided_without_ns(probe, absence)) < ENOUGH_DECISIONS for absence in absences)
 
 
 def _rounded(number: int) -> int:

@@ -9,7 +9,10 @@ class Usage:
     prints: int = 0
     """How many of the calls were writes to standard output or standard error."""
     refused: dict[str, int] = field(default_factory=dict)
-    """For each refused system call, by name: the value of ``non_print_calls`` when the node last tried it."""
+    """For each refused system call, by name: the value of ``non_print_calls`` when the node last tried it.
+
+    It stays fixed once the node has used the network after a refusal.
+    """
     last_contact: int = -1
     """The value of ``non_print_calls`` when the node last served or asked another, or was refused a connection."""
     processor_s: float = 0.0
@@ -20,7 +23,9 @@ class Usage:
         return self.calls - self.prints
 
     def note_refused(self, call: str) -> None:
-        self.refused[call] = self.non_print_calls
+        has_served_without_it = call in self.refused and self.last_contact > self.refused[call]
+        if not has_served_without_it:
+            self.refused[call] = self.non_print_calls
 
     def note_contact(self) -> None:
         self.last_contact = self.non_print_calls
