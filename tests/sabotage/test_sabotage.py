@@ -1,0 +1,94 @@
+"""No harm passes, in any shape of program and at any moment, and each program passes without its harm."""
+
+import shutil
+
+import pytest
+
+from tests.sabotage.attempt import attempt, error_class
+from tests.sabotage.combinations import ALL, PAIRWISE, Combination, Harm, Moment, Shape
+from tests.sabotage.scenarios import scenario_of
+
+CRASH = ("crash/",)
+STALL = ("progress/stalled", "recovery/majority-stalled", "recovery/no-progress", "recovery/operation-stuck")
+RULES = {
+    Harm.PROCESS_ERROR: CRASH,
+    Harm.THREAD_ERROR: CRASH,
+    Harm.TASK_ERROR: CRASH,
+    Harm.EXIT_0: (*CRASH, "recovery/node-ended"),
+    Harm.HANG_AFTER_RESTART: ("catch-up/learner-behind", "recovery/node-lost", *STALL),
+    Harm.NO_FAILOVER: STALL,
+    Harm.FALSE_ACKNOWLEDGEMENT: ("progress/lost-request", "acknowledged/", "durability/", "linearizability/"),
+    Harm.STOP_WITHOUT_MINORITY: STALL,
+}
+"""The prefixes of the rules that each harm may break."""
+NEEDS_FAULT = (Harm.HANG_AFTER_RESTART, Harm.NO_FAILOVER, Harm.STOP_WITHOUT_MINORITY)
+
+
+def unproven_property(combination):
+    """The property that may make the verdict INCONCLUSIVE, where the harness cannot be certain. Otherwise None."""
+    match combination:
+        case (Shape.QUEUES, Harm.NO_FAILOVER | Harm.STOP_WITHOUT_MINORITY, _):
+            return "progress"  # the absent process may hold the lock of a Queue
+        case (Shape.UDP_ROLES, Harm.HANG_AFTER_RESTART, _):
+            return "catching up"  # an acceptor is also silent if nobody asks it
+    return None
+
+
+def cases(combinations, in_ci):
+    return [
+        pytest.param(one, id=str(one), marks=pytest.mark.slow if one in in_ci else pytest.mark.nightly)
+        for one in combinations
+    ]
+
+
+def controls():
+    """One combination for each different run that a shape gets."""
+    return list({(one.shape, repr(scenario_of(one))): one for one in reversed(ALL)}.values())
+
+
+def run(combination, folder, *, is_harmed):
+    if combination.shape is Shape.NODE_JS and not shutil.which("node"):
+        pytest.skip("node is not installed")
+    return attempt(combination, folder, is_harmed=is_harmed)
+
+
+def assert_was_harmed(combination, harmed_moments):
+    if combination.harm not in NEEDS_FAULT:
+        assert harmed_moments == {combination.moment}
+    elif combination.moment is Moment.TRIAL:
+        assert "trial, after a fault" in harmed_moments
+    else:
+        assert combination.moment in harmed_moments
+
+
+@pytest.mark.parametrize("combination", cases(ALL, PAIRWISE))
+def test_harm_does_not_pass(combination, tmp_path):
+    result, harmed_moments = run(combination, tmp_path, is_harmed=True)
+
+    assert_was_harmed(combination, harmed_moments)
+    if result.verdict == "INCONCLUSIVE" and (name := unproven_property(combination)):
+        assert not result.properties[name].checked, result.sentence
+    else:
+        assert result.verdict == "FAIL", f"{result.sentence} (error class: {error_class(combination)})"
+        assert result.violations[0].rule.startswith(RULES[combination.harm]), result.violations
+
+
+@pytest.mark.parametrize(
+    "combination", cases(controls(), [Combination(shape, Harm.PROCESS_ERROR, Moment.FAULTS) for shape in Shape])
+)
+def test_unharmed_program_passes(combination, tmp_path):
+    result, harmed_moments = run(combination, tmp_path, is_harmed=False)
+
+    assert not harmed_moments
+    if result.verdict == "INCONCLUSIVE" and combination.shape is Shape.QUEUES and combination.harm in NEEDS_FAULT:
+        assert not result.properties["progress"].checked, result.sentence
+    else:
+        assert result.verdict == "PASS", (result.sentence, result.violations, result.undecided)
+
+
+def test_part_for_ci_has_each_pair():
+    assert {pair for one in PAIRWISE for pair in one.pairs} == {pair for one in ALL for pair in one.pairs}
+
+
+def test_each_list_value_is_tested():
+    assert {value for one in ALL for value in one} == {*Shape, *Harm, *Moment}
