@@ -8,6 +8,7 @@ Rules
 from typing import Any
 
 from paxos_impl.acceptor import Acceptor
+from paxos_impl.extensions.members import Membership
 from paxos_impl.extensions.reads import WaitingRead
 from paxos_impl.learner import Learner
 from paxos_impl.library.calls import CallReads
@@ -29,7 +30,15 @@ class LibraryReplica(Replica):
         self.proposer.replicated = self.learner.machine
         self._commit_offset: int | None = None
         """Where the log records that the slots before this node's readmission are chosen."""
+        self._noted_members: Membership | None = None
         self.handlers[StateChecksum] = self.on_state_checksum
+
+    def note_members(self) -> None:
+        """It is called after every batch. A membership is never changed in place, so its identity is enough."""
+        latest = self.learner.machine.members.latest
+        if latest is not self._noted_members:
+            self._noted_members = latest
+            super().note_members()
 
     def on_state_checksum(self, source: int, message: StateChecksum) -> None:
         if message.slot > 0:

@@ -144,8 +144,8 @@ class NodeNetwork:
     # -- receiving ----------------------------------------------------------------------------------------------------
 
     def receive(self, timeout_ms: float | None) -> list[Delivery]:
-        timeout_s = TICK_S if timeout_ms is None else min(TICK_S, timeout_ms / 1000)
-        events = self._epoll.poll(timeout_s, CONNECTIONS_MAX + 1)
+        timeout_s = TICK_S if timeout_ms is None or timeout_ms > TICK_S * 1000 else timeout_ms / 1000
+        events = self._epoll.poll(timeout_s, len(self._by_fd) + 1)
         now_s = time.monotonic()
         from_peers: list[Delivery] = []
         from_clients: list[Delivery] = []
