@@ -89,6 +89,16 @@ def is_from_client(frame: bytes) -> bool:
     return FIRST_CLIENT_ADDRESS <= int.from_bytes(frame[:_ADDRESS_BYTES], "little") < CONTROL_ADDRESS
 
 
+def by_target(outbox: Sequence[tuple[int, AnyMessage]]) -> dict[int, list[AnyMessage]]:
+    grouped: dict[int, list[AnyMessage]] = {}
+    for target, message in outbox:
+        if target in grouped:
+            grouped[target].append(message)
+        else:
+            grouped[target] = [message]
+    return grouped
+
+
 def _remaining_ms(until: float | None) -> float | None:
     """The timeout of a poll that ends at this ``time.monotonic()``. None means never."""
     if until is None:
@@ -127,13 +137,8 @@ class Mailbox:
             target, message = outbox[0]
             self._send((target,), (message,))
             return
-        by_target: dict[int, list[AnyMessage]] = {}
-        for target, message in outbox:
-            if target in by_target:
-                by_target[target].append(message)
-            else:
-                by_target[target] = [message]
-        for messages, targets in groupby(by_target, key=by_target.__getitem__):  # neighbours with equal messages
+        grouped = by_target(outbox)
+        for messages, targets in groupby(grouped, key=grouped.__getitem__):  # neighbours with equal messages
             self._send(list(targets), messages)
 
     def _send(self, targets: Sequence[int], messages: Sequence[AnyMessage]) -> None:

@@ -1,7 +1,6 @@
 """Desk: answers an operator's inquiries, at any node and without the log.
 
-An inquiry is a request with the function ``operator``, and its topic as the key. A node of a release without a desk
-refuses it like any unknown command, and so still shows whether it leads.
+An inquiry is a request with the function ``operator``, and its topic as the key.
 """
 
 from collections.abc import Callable

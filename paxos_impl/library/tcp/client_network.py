@@ -12,7 +12,7 @@ from paxos_impl.library.tcp.lookup import Lookup
 from paxos_impl.library.tcp.stream import Stream
 from paxos_impl.library.tcp.wire import BadInput
 from paxos_impl.messages import NO_NODE, NOT_LEADER, AnyMessage, Reply, Request
-from paxos_impl.process.mailbox import UNREADABLE
+from paxos_impl.process.mailbox import UNREADABLE, by_target
 from paxos_impl.process.network import Delivery, random_client_address
 
 DEFAULT_CLUSTER = "paxos"
@@ -68,7 +68,7 @@ class TcpClientNetwork:
         return {server.stream.fd: bool(server.stream.unsent) for server in self._servers if server.stream}
 
     def send_last(self, outbox: Sequence[tuple[int, AnyMessage]]) -> None:
-        for number, requests in wire.by_target(outbox).items():
+        for number, requests in by_target(outbox).items():
             server = self._servers[number]
             if server.stream is not None and server.is_greeted and not self._may_be_writing:
                 server.stream.send(wire.frame(requests))
@@ -84,7 +84,7 @@ class TcpClientNetwork:
             self._resume(now_s)
         self._sent_s = now_s
         self._may_be_writing = True
-        for number, requests in wire.by_target(outbox).items():
+        for number, requests in by_target(outbox).items():
             server = self._servers[number]
             if server.is_silent(now_s):
                 self._disconnect(number, "no answer")

@@ -26,7 +26,7 @@ from paxos_impl.library.tcp.dialer import Dialer
 from paxos_impl.library.tcp.stream import Stream
 from paxos_impl.library.tcp.wire import BadInput
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_NODE, AnyMessage
-from paxos_impl.process.mailbox import UNREADABLE
+from paxos_impl.process.mailbox import UNREADABLE, by_target
 from paxos_impl.process.network import Delivery
 
 CONNECTIONS_MAX = 512
@@ -114,7 +114,7 @@ class NodeNetwork:
     def send_all(self, outbox: Sequence[tuple[int, AnyMessage]]) -> None:
         encoded_messages = None
         data = b""
-        for target, messages in wire.by_target(outbox).items():
+        for target, messages in by_target(outbox).items():
             connection = self._by_sender.get(target)
             if connection is None:
                 continue

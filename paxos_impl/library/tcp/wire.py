@@ -106,13 +106,3 @@ def frame(content: Hello | Refusal | Sequence[AnyMessage | LogPosition]) -> byte
         half = len(content) // 2
         return frame(content[:half]) + frame(content[half:])
     return LENGTH.pack(len(body)) + body
-
-
-def by_target(outbox: Sequence[tuple[int, AnyMessage]]) -> dict[int, list[AnyMessage]]:
-    grouped: dict[int, list[AnyMessage]] = {}
-    for target, message in outbox:
-        if target in grouped:
-            grouped[target].append(message)
-        else:
-            grouped[target] = [message]
-    return grouped
