@@ -91,7 +91,7 @@ def test_status_follows_the_loss_of_nodes(servers, capsys):
 
 
 @pytest.mark.slow
-def test_all_founders_can_be_replaced(servers):
+def test_all_founders_can_be_replaced(servers, capfd):
     newcomers = (3, 4, 5)
     for node in newcomers:
         servers.start(node, "--join")
@@ -101,6 +101,7 @@ def test_all_founders_can_be_replaced(servers):
         servers.admin.remove(f"r{node}")
         servers.kill(node)
     servers.await_health()
+    assert "are the nodes [3, 4, 5]" in capfd.readouterr().err
     servers.kill(*newcomers)
     servers.start(3, "--join")
     servers.start(5, f"--addresses={','.join(servers.addresses[3:])}")
