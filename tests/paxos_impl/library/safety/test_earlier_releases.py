@@ -46,7 +46,7 @@ with Cluster(Shop, 3, sys.argv[1] + "/data", settings=Settings(snapshot_every=7)
 FILL_AT_FIRST_LEVEL = """
 import sys
 from paxos_impl import Cluster, KeyValueStore
-from paxos_impl.library.safety.versions import UpgradingProposer
+from paxos_impl.process.safety.versions import UpgradingProposer  # its place in that release
 UpgradingProposer.is_unanimous = lambda self: False  # as when a member starts late
 with Cluster(KeyValueStore, 3, sys.argv[1] + "/data") as cluster:
     call = cluster.client(60).call
