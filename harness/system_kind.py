@@ -16,7 +16,7 @@ lazy from msgspec.structs import replace
 lazy from harness.api import preparing
 lazy from harness.api.listener import Listener
 lazy from harness.api.planning import TaskMaker, task_of
-lazy from harness.backends.registry import BackendEntry
+lazy from harness.backends.entry import BackendEntry
 lazy from harness.campaigns.tasks import Task
 lazy from harness.checkers.case import Case
 lazy from harness.checkers.outages.attribution import Witness

@@ -11,7 +11,7 @@ lazy from msgspec.structs import replace
 
 from harness.system_kind import Options, SystemKind
 lazy from harness.api import planning
-lazy from harness.backends.registry import BackendEntry
+lazy from harness.backends.entry import BackendEntry
 lazy from harness.campaigns import advice
 lazy from harness.checkers import registry
 lazy from harness.checkers.case import Case

@@ -21,7 +21,14 @@ from paxos_impl import defaults
 PLAN_VERSION = 2
 MILLISECOND = 1_000_000
 SECOND = 1_000_000_000
-DEFAULT_MIX = {"read": 0.35, "local-read": 0.05, "write": 0.3, "cas": 0.15, "delete": 0.05, "append": 0.1}
+DEFAULT_MIX: dict[str, float] = {
+    "read": 0.35,
+    "local-read": 0.05,
+    "write": 0.3,
+    "cas": 0.15,
+    "delete": 0.05,
+    "append": 0.1,
+}
 FUNCTIONS = (*DEFAULT_MIX, "txn", "txn-register", "bank", "counter", "unique-ids", "queue", "fifo-queue", "guarded")
 """The operations that a mix may contain: the store's functions, transactions, transfers, counters and unique ids."""
 SHORT_BACKLOG = 10

@@ -6,7 +6,7 @@ from typing import Any
 lazy from pathlib import Path
 
 from harness.programs.kind import AnyProgram
-lazy from harness.backends.registry import BackendEntry
+lazy from harness.backends.entry import BackendEntry
 lazy from harness.checkers import registry
 lazy from harness.checkers.case import Case
 lazy from harness.checkers.recorded import missed_targets
