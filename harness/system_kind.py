@@ -118,6 +118,10 @@ class SystemKind(ABC):
         """A cluster of that size for a strategy, which has started from ``base``."""
         return data.Cluster(deployment=deployment, nodes=nodes)
 
+    def has_inner_agents(self, cluster: data.Cluster) -> bool:
+        """Whether targets select among the processes that the only node starts; see ``nemesis/targets/agents.py``."""
+        return False
+
     # Validating a plan.
 
     def deployment_rules(self) -> validation.DeploymentRules:

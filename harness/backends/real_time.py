@@ -10,6 +10,7 @@ from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
+from itertools import product
 from pathlib import Path
 from typing import Any, ClassVar
 
@@ -30,6 +31,7 @@ from nemesis.faults.disks import AFFECTED_CALLS, DiskCondition
 from nemesis.faults.steps import Active, Slowdown
 from nemesis.plan import MILLISECOND, SECOND
 from nemesis.processes import ProcessFaults, Tree, Victim
+from nemesis.triggers.printed_steps import PROCESSES, pids_in
 
 Step = Callable[[str, Callable[[], Evidence]], None]
 """Performs one step of healing, and records its outcome."""
@@ -301,7 +303,12 @@ class RealTimeBackend[AnyMember: Member]:
 
     def inject_custom(self, index: int, fault: Fault, agents: list[int]) -> Evidence:
         self.listen()
-        victims = (self._victim_of(node, fault.process) for node in self._select(agents))
+        victims = [self._victim_of(node, fault.process) for node in self._select(agents)]
+        if PROCESSES in fault.params:
+            victims = []
+            for node, pid in product(self._select(agents), pids_in(fault.params[PROCESSES])):
+                with suppress(psutil.NoSuchProcess):
+                    victims.append(Victim(f"process {pid} of {node.name}", pid))
         return self._custom_faults.inject(index, fault, [victim for victim in victims if victim is not None])
 
     def heal_custom(self, index: int) -> Evidence:

@@ -276,7 +276,8 @@ RULES = {
     ),
     SILENT_AGENT: Rule(
         "an agent that has restarted, and then neither votes, proposes nor learns for `recovery_s` without a fault",
-        "it is no learner, or a forked one, so the program may just not use it. The whole campaign is then inconclusive",
+        "it is no learner, and waits for no lock that a killed agent held, so the program may just not use it. "
+        "The whole campaign is then inconclusive",
         is_inconclusive=True,
         is_warning=True,
         is_suspicious=True,

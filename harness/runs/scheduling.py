@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from harness.backends.contract import Backend, BlackBoxBackend
 from harness.errors import UserError
 from harness.record.search_files import SITES, write_json
+from harness.system_kind import kind_for
 from harness.systems.launching.node_command import commands_of, environment_of, process_names
 from harness.systems.launching.trusted import trust_in
 from harness.systems.loading.declared import quorums_of
@@ -27,6 +28,7 @@ from nemesis.faults.messages import WITHIN
 from nemesis.faults.processes import ProcessHost
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import SECOND, Plan
+from nemesis.scheduling.agent_faults import may_mean_agents
 from nemesis.scheduling.chained_scheduler import ChainedScheduler
 from nemesis.scheduling.retrying_scheduler import RetryingScheduler
 from nemesis.scheduling.scheduler import Record
@@ -91,7 +93,9 @@ def check_supported(plan: Plan, unsupported: Mapping[str, str]) -> None:
             raise UserError(f"faults[{index}]: while_forming needs virtual time; use torture simulate --system")
         if fault.episode and not sees_code:
             raise UserError(f"faults[{index}]: an episode needs virtual time; use torture simulate --system")
-        if fault.params.get("way") == WITHIN and not sees_code:
+        has_agents = kind_for(plan).has_inner_agents(plan.cluster) and not plan.client_links_faulty
+        is_between_agents = has_agents and may_mean_agents(fault) and KINDS[fault.kind].device == "link"
+        if (fault.params.get("way") == WITHIN or is_between_agents) and not sees_code:
             raise UserError(f"faults[{index}]: {WITHIN_NEEDS_VIRTUAL_TIME}")
         for event in (event_of(fault.trigger), event_of(fault.until)):
             is_written_step = bool(split_anchor(event)[1]) and not fault.scenario

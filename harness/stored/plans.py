@@ -7,6 +7,7 @@ plan runs with today's behaviour: it tries the same faults, but it may not repea
 is the running version, so the code behind this module never compares versions.
 """
 
+import re
 from collections.abc import Callable
 from functools import cache
 from pathlib import Path
@@ -41,6 +42,7 @@ REMOVED_FIELDS = {
     ),
 }
 """By section of the plan; "" is the top level."""
+_BEFORE_AGENTS = re.compile(r"0\.(\d|1[012])\.")
 _RECORDED_LOAD = {"clients", "rate", "settle_rate", "keys", "mix", "lists_apart", "value_bytes", "operations"}
 """Every release wrote these fields of ``workload``, so a plan that lacks one is handwritten."""
 
@@ -95,12 +97,34 @@ def migrate(written: PlanJson) -> PlanJson:
     if plan.get("version") == 1:
         _fill_in_defaults_of_format_1(plan)
         plan["version"] = PLAN_VERSION
+    _keep_whole_program(plan)
     for section, names in REMOVED_FIELDS.items():
         fields = plan.get(section) if section else plan
         if isinstance(fields, dict):
             for name in names:
                 fields.pop(name, None)
     return plan
+
+
+def _keep_whole_program(plan: PlanJson) -> None:
+    """Before 0.13, each target that found the only node of a ``Consensus`` meant the whole program, and no agent in it."""
+    match plan:
+        case {
+            "recorded_by": str(release),
+            "system": {"plugin": "consensus"},
+            "cluster": {"nodes": 1},
+            "faults": list(),
+        }:
+            if _BEFORE_AGENTS.match(release):
+                plan["faults"] = [
+                    fault | {"target": "all"} if _finds_only_node(fault) else fault for fault in plan["faults"]
+                ]
+
+
+def _finds_only_node(fault: object) -> bool:
+    if not isinstance(fault, dict) or fault.get("scenario") or fault.get("process"):
+        return False
+    return str(fault.get("target", "one")).partition(":")[0] in ("one", "majority", "leader", "leaders", "agent")
 
 
 def _translate_switches(plan: PlanJson) -> None:

@@ -77,6 +77,10 @@ def words_for(kind: str) -> Words:
 
 
 KINDS_ON_PROCESS = KindsWhere(lambda kind: kind.on_process is not None)
+KINDS_ON_AGENT = KindsWhere(
+    lambda kind: kind.on_child is not None or kind.name in ("custom", "partition", "delay", "reorder")
+)
+"""Those that can hit one of the agents that a single program starts."""
 KINDS_ON_CHILD = KindsWhere(lambda kind: kind.on_child is not None)
 
 TARGETS: dict[str, str] = {

@@ -133,6 +133,8 @@ class Links:
         copies = [0]
         dropped_by = rules[0].fault  # the last fault that saw the message; it is read only once no copy is left
         for rule in rules:
+            if rule.inside and rule.only_delays:  # it is for the pipes of some processes
+                continue
             if copies:
                 if not rule.acts_on_arrival:
                     rule.tally.seen += 1
@@ -148,11 +150,12 @@ class Links:
             if rule.acts_on_arrival:
                 rule.tally.seen += 1
 
-    def lateness_ns(self, node: int, now_ns: int) -> int:
+    def lateness_ns(self, node: int, now_ns: int, sender_pid: int = 0, receiver_pids: Sequence[int] = ()) -> int:
         """The delay of a message sent now through one of the node's pipes, which never lose or repeat one."""
         copies = [0]
         for rule in self.by_link.get((node, node), ()):
-            if rule.only_delays:
+            applies = not rule.inside or any(rule.applies_between(sender_pid, pid) for pid in receiver_pids)
+            if rule.only_delays and applies:
                 rule.tally.seen += 1
                 copies = rule.apply(copies, now_ns)
         return copies[0]

@@ -12,7 +12,9 @@ from msgspec.structs import replace
 from nemesis.backend_interface import Evidence, NotSupported
 from nemesis.draws import below
 from nemesis.faults.steps import Active, Crash, Nodes, Steps
-from nemesis.targets.child_processes import HIT, Child, ChildHost, matching
+from nemesis.targets.agents import AGENTS, agent_evidence
+from nemesis.targets.child_processes import HIT, Child, ChildHost, matching, matching_agents
+from nemesis.triggers.printed_steps import PROCESSES, pids_in
 
 NO_CHILDREN = "its children: none"
 _LISTED_CHILDREN = 12
@@ -43,8 +45,23 @@ def _no_match(process: str, node: str, children: Sequence[Child]) -> str:
     return f"no process of {node} matches {process!r}; {found}"
 
 
+def _chosen(active: Active, nodes: Nodes, children: Sequence[Child]) -> list[Child]:
+    if PROCESSES in active.params:
+        return [child for child in children if child.pid in pids_in(active.params[PROCESSES])]
+    process = active.fault.process
+    candidates = (
+        matching_agents(process, children, nodes.agents.running()) if nodes.agents else matching(process, children)
+    )
+    return [candidates[below(active.draw, len(candidates))]] if candidates else []
+
+
 class OnChild(Steps):
-    """Hits one child on each target. The same one is not chosen on all of them."""
+    """Hits one child on each target, or the agents that the scheduler has chosen."""
+
+    def describe(self, nodes: Nodes, chosen: Sequence[Child]) -> Evidence:
+        """The agents that are about to be hit."""
+        pids = {child.pid for child in chosen}
+        return agent_evidence([agent for agent in nodes.agents.running() if agent.pid in pids]) if nodes.agents else {}
 
     def hit(self, host: ChildHost, active: Active, node: int, pid: int) -> Evidence:
         raise NotImplementedError
@@ -57,13 +74,15 @@ class OnChild(Steps):
         misses: dict[str, str] = {}
         for node, name in zip(active.targets, active.names, strict=True):
             children = children_of(nodes, node)
-            candidates = matching(process, children)
-            if not candidates:
+            chosen = _chosen(active, nodes, children)
+            if not chosen:
                 misses[name] = _no_match(process, name, children)
                 continue
-            child = candidates[below(active.draw, len(candidates))]
+            evidence |= self.describe(nodes, chosen)
+            for child in chosen:
+                evidence |= self.hit(host, active, node, child.pid)
+            child = chosen[0]
             active.children[node] = child.pid
-            evidence |= self.hit(host, active, node, child.pid)
             hit[name] = {
                 "title": child.title,
                 "alike": _count(child.title, children),
@@ -83,6 +102,13 @@ class OnChild(Steps):
 class KillChild(OnChild):
     def hit(self, host: ChildHost, active: Active, node: int, pid: int) -> Evidence:
         return host.kill_child(node, pid)
+
+    def describe(self, nodes: Nodes, chosen: Sequence[Child]) -> Evidence:
+        evidence = super().describe(nodes, chosen)
+        if nodes.agents is not None:
+            for agent in evidence[AGENTS]:
+                agent["held_locks"] = nodes.agents.held_locks(agent["pid"])
+        return evidence
 
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         is_generated = bool(active.fault.scenario)

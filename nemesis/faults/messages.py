@@ -14,6 +14,7 @@ from nemesis.backend_interface import AgentView, Evidence, LinkRule, Parameter
 from nemesis.draws import Draw, stream
 from nemesis.faults.fault import LONGEST_NS, Fault, ParameterSpec
 from nemesis.faults.steps import Active, Nodes, Steps
+from nemesis.triggers.printed_steps import PROCESSES, pids_in
 
 CLIENTS = -1
 """The id that represents all clients as one endpoint of a link."""
@@ -23,6 +24,8 @@ NOBODY_TALKS = "nobody_talks"
 """The evidence key which says that the nodes on a link fault's links never send each other anything, by design."""
 WITHIN = "within"
 """The value of a link fault's parameter ``way`` that selects the messages between the processes of one node."""
+PEER_PROCESSES = "peer_processes"
+"""Beside ``processes``: the ids of the only processes at the other end."""
 Link = tuple[int, int]
 
 PROBABILITY = ParameterSpec(0.3, 0.0, 1.0, about="the fraction of messages that are affected")
@@ -84,6 +87,10 @@ class OnMessages:
         self.limit = int(rule.params.get("limit", 0))
         self.probability = float(rule.params.get("probability", 1.0))
         self.jitter_ns = int(rule.params.get("jitter_ns", 0))
+        self.inside = set(pids_in(rule.params.get(PROCESSES, "")))
+        """Within one node: the processes whose Queues and Pipes the fault affects. Empty if it affects the whole link."""
+        self._peers = set(pids_in(rule.params.get(PEER_PROCESSES, "")))
+        self._way = rule.params.get("way")
         self._key = key
         self.draw: Draw = self._draw_first
         """The random stream of this fault on this link."""
@@ -97,6 +104,12 @@ class OnMessages:
 
     def configure(self, params: dict[str, Parameter], key: str) -> None:
         """Read the kind's other parameters, in which defaults are filled in. ``key`` names a random stream."""
+
+    def applies_between(self, sender_pid: int, receiver_pid: int) -> bool:
+        """For a fault on some processes of one node."""
+        leaves = sender_pid in self.inside and self._way != "in" and (not self._peers or receiver_pid in self._peers)
+        arrives = receiver_pid in self.inside and self._way != "out" and (not self._peers or sender_pid in self._peers)
+        return (leaves or arrives) and sender_pid != receiver_pid
 
     def limit_reached(self) -> bool:
         return 0 < self.limit <= self.tally.affected
@@ -130,7 +143,8 @@ class OnMessages:
         clients: bool,
     ) -> tuple[list[Link], list[list[int]]]:
         """The directed links that the fault affects, and the groups into which it splits the cluster, if any."""
-        return touched(agents, targets, way=str(params["way"]), peer=str(params["peer"]), clients=clients), []
+        way = WITHIN if params.get(PROCESSES) else str(params["way"])
+        return touched(agents, targets, way=way, peer=str(params["peer"]), clients=clients), []
 
 
 class OnLinks(Steps):

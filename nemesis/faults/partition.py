@@ -34,8 +34,6 @@ class Cut(OnMessages):
         self.holds = in_flight == HELD
         self.spread_ns = int(params.get("spread_ns", 0))
         self.window_ns = int(params.get("window_ns", 0))
-        self.inside = {int(pid) for pid in str(params.get(PROCESSES, "")).split(",") if pid}
-        """Within one node: the processes that are cut off."""
         self._direction = params["direction"] if params.get("shape") == "one_way" else ""
 
     def apply(self, copies: list[int], now_ns: int) -> list[int]:

@@ -9,6 +9,7 @@ from nemesis.backend_interface import AgentView, Evidence, FaultHost, NotSupport
 from nemesis.draws import Draw, below
 from nemesis.faults.fault import Fault
 lazy from nemesis.processes import ProcessFaults, Victim
+lazy from nemesis.targets.agents import AgentDirectory
 
 
 class Active(msgspec.Struct):
@@ -74,6 +75,8 @@ class Nodes:
         """See ``Plan.spares_parents``."""
         self.has_lost_child = False
         """Whether a spared node has not replaced a killed child."""
+        self.agents: AgentDirectory | None = None
+        """Set if the only node starts the agents of a consensus program."""
         self._restarting = restarting
 
     def gone(self) -> frozenset[int]:

@@ -11,6 +11,7 @@ from harness.text.times import planned_span
 from nemesis.faults import (
     ALL_CLIENTS,
     KINDS,
+    KINDS_ON_AGENT,
     KINDS_ON_CHILD,
     KINDS_ON_PROCESS,
     TARGETS,
@@ -32,6 +33,7 @@ from nemesis.plan.clockless_steps import CLIENTS, step_problems
 from nemesis.plan.data import Plan
 from nemesis.plan.episode_validation import episode_problems
 from nemesis.suggest import did_you_mean, unknown_name
+from nemesis.targets.agents import names_in
 from nemesis.targets.aliases import aliases_in_order, bind_aliases
 from nemesis.targets.child_processes import is_child, selector_problem
 from nemesis.triggers import (
@@ -437,9 +439,24 @@ def _fault(where: str, fault: Fault, plan: Plan, members: Members) -> Iterator[s
         yield (
             f"{where}.duration_ns: {kind.name} with duration 0 has no effect; give a duration, or -1 (until the end)"
         )
+    if kind is not None and kind_for(plan).has_inner_agents(plan.cluster):
+        yield from _on_agents(where, fault, members)
+        if not fault.process:  # their names are known only once the program runs
+            names = [*names_in(fault.target), str(fault.params.get("peer", ""))]
+            members = [*members, *((name, "") for name in names if name)]
     yield from _target(f"{where}.target", fault, members, rules_of(plan))
     if kind is not None:
         yield from _fault_params(where, fault, members)
+
+
+def _on_agents(where: str, fault: Fault, members: Members) -> Iterator[str]:
+    """For a consensus program that starts its agents itself."""
+    agents = [name for name in names_in(fault.target) if name not in dict(members)]
+    if agents and fault.kind not in KINDS_ON_AGENT:
+        yield (
+            f"{where}.kind: {fault.kind} cannot hit one agent, because the agents of one program share a machine, and "
+            f"their Queues lose nothing; use the target all, or one of {_list(KINDS_ON_AGENT)}"
+        )
 
 
 def _fault_start(where: str, fault: Fault, plan: Plan, members: Members) -> Iterator[str]:

@@ -29,6 +29,7 @@ from nemesis.faults.evidence import LEADER, MISSED
 from nemesis.faults.observation import Observer, ObservingHost
 from nemesis.faults.steps import Active, Nodes
 from nemesis.plan import Plan, fault_key
+from nemesis.scheduling.agent_faults import Aimed, aimed_at_agents
 from nemesis.scheduling.timetable import Timetable
 from nemesis.targets import LEADING_ROLES, VOTING_ROLES, depends_on_leader, resolve
 from nemesis.triggers import Triggers, event_of
@@ -242,6 +243,13 @@ class Scheduler:
         eligible = {view.id for view in candidates}  # the leader or the trigger's node may not be among them
         return [node for node in targets if node in eligible], draw
 
+    def _aimed_at_agents(self, index: int) -> Aimed | None:
+        if self.nodes.agents is None or self.plan.storm is not None:
+            return None
+        [node] = self.backend.agents()
+        draw = fault_stream(self.plan, index)
+        return aimed_at_agents(self._fault(index), node, self.nodes.agents, draw, f"faults[{index}]")
+
     def _aim(self, index: int, trigger_node: int | None) -> Evidence:
         """Evidence of who leads, if the fault's targets depend on that."""
         if depends_on_leader(self.plan.faults[index].target, trigger_node):
@@ -269,7 +277,11 @@ class Scheduler:
     def _begin(self, index: int, now_ns: int, trigger_node: int | None) -> None:
         """Inject the fault, record it, and schedule its end. ``trigger_node`` is the node that fired its trigger."""
         fault = self._fault(index)
-        targets, draw = self._targets(index, trigger_node)
+        if aimed := self._aimed_at_agents(index):
+            fault = aimed.fault
+            targets, draw = aimed.nodes, fault_stream(self.plan, index)
+        else:
+            targets, draw = self._targets(index, trigger_node)
         name_of = {view.id: view.name for view in self.backend.agents()}
         names = tuple(name_of[node] for node in targets)
         key = fault_key(self.plan, index)
@@ -289,7 +301,9 @@ class Scheduler:
         if trigger_node is not None:
             evidence["triggered_by"] = name_of[trigger_node]
             evidence |= self._call_evidence(fault, trigger_node)
-        if targets:
+        if aimed:
+            evidence |= aimed.evidence
+        elif targets:
             evidence |= self._aim(index, trigger_node)
         elif not ignores_target(fault):
             evidence["nobody"] = f"no node matches the target {fault.target!r}"

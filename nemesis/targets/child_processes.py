@@ -2,7 +2,8 @@
 
 * ``child:any``: a random one.
 * ``child:3``: the third oldest of those that are running.
-* ``child:TEXT``: a random one whose name is TEXT, or else whose name or command line contains it.
+* ``child:TEXT``: a random one whose name is TEXT, or else whose name or command line contains it. Among the agents
+  of one program (``agents.py``), their names come first, and TEXT must be a whole word of an agent's command line.
 
 Python's ``multiprocessing`` may start two *helpers*: the resource tracker and the fork server. They are no part of the
 program, so they do not count as children.
@@ -13,7 +14,9 @@ from collections.abc import Sequence
 from typing import NamedTuple, Protocol, runtime_checkable
 
 from harness.host import procfs
+from harness.text.lists import joined
 from nemesis.backend_interface import Evidence, Parameter
+from nemesis.targets.agents import Agent, names_in
 
 CHILD = "child:"
 ANY = "any"
@@ -95,8 +98,23 @@ def matching(process: str, children: Sequence[Child]) -> list[Child]:
     return named or [child for child in children if wanted in child.name or wanted in child.command]
 
 
+def matching_agents(process: str, children: Sequence[Child], agents: Sequence[Agent]) -> list[Child]:
+    """Agents share their command line, so a part of it says nothing about any of them."""
+    wanted = process.removeprefix(CHILD)
+    candidates = matching(process, children)
+    if wanted == ANY or wanted.isdecimal():
+        return candidates
+    if named := {agent.pid for agent in agents if wanted in agent.names}:
+        return [child for child in children if child.pid in named]
+    sharing = {agent.pid for agent in agents if agent.code}
+    word = re.compile(rf"(^|[\s/]){re.escape(wanted)}($|[\s.\d])")
+    return [child for child in candidates if child.pid not in sharing or word.search(f"{child.name} {child.command}")]
+
+
 def process_in_words(process: str) -> str:
-    """Such as "process sidecar", "child 3" or "a child"."""
+    """Such as "process sidecar", "child 3", "a child" or "agent beta"."""
+    if names := names_in(process):
+        return f"agent{'s' if names[1:] else ''} {joined(names)}"
     if not is_child(process):
         return f"process {process}"
     wanted = process.removeprefix(CHILD)

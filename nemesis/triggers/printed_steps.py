@@ -72,7 +72,7 @@ TARGETS: dict[str, str] = {
     "sender": "the agent whose message the author had last received",
 }
 PROCESSES = "processes"
-"""The argument of a partition within one node: the ids of the processes on one side, separated by commas."""
+"""The argument of a fault on some processes of one node: their ids, separated by commas. The scheduler sets it."""
 
 
 class Party(NamedTuple):
@@ -109,6 +109,10 @@ class PrintedStepHost(Protocol):
 
     def take_steps(self) -> list[PrintedStep]:
         """The steps since the last call, in order."""
+
+
+def pids_in(argument: object) -> list[int]:
+    return [int(pid) for pid in str(argument).split(",") if pid]
 
 
 def is_step(event_or_target: str) -> bool:

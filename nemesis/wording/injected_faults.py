@@ -1,11 +1,13 @@
 """Say in plain words what faults did: "a sync failed on n3", "n2 stalled at `txn.go:55`, then was killed"."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
 
 from harness.text.lists import joined
 from nemesis.faults import KINDS, Fault, ignores_target, words_for
 from nemesis.faults.interleave import named_places
 from nemesis.faults.verify import VERIFY
+from nemesis.targets.agents import AGENTS
 from nemesis.targets.child_processes import process_in_words
 from nemesis.triggers import SAID, event_of, printed_steps
 from nemesis.triggers.file_phases import split_anchor
@@ -72,6 +74,11 @@ def what_happened(
 def processes_of(nodes: Sequence[str], process: str) -> Sequence[str]:
     """What a fault with this field ``process`` has hit, such as "child 3 of n1"."""
     return [f"{process_in_words(process)} of {node}" for node in nodes] if process else nodes
+
+
+def agents_hit(nodes: Sequence[str], evidence: Mapping[str, Any]) -> tuple[str, ...]:
+    """Such as "agent beta of n1", if the fault has hit agents of one program. Otherwise empty."""
+    return tuple(processes_of(nodes, evidence["process"])) if AGENTS in evidence else ()
 
 
 def _names(nodes: Sequence[str]) -> str:

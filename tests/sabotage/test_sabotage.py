@@ -27,8 +27,6 @@ NEEDS_FAULT = (Harm.HANG_AFTER_RESTART, Harm.NO_FAILOVER, Harm.STOP_WITHOUT_MINO
 def unproven_property(combination):
     """The property that may make the verdict INCONCLUSIVE, where the harness cannot be certain. Otherwise None."""
     match combination:
-        case (Shape.QUEUES, Harm.NO_FAILOVER | Harm.STOP_WITHOUT_MINORITY, _):
-            return "progress"  # the absent process may hold the lock of a Queue
         case (Shape.UDP_ROLES, Harm.HANG_AFTER_RESTART, _):
             return "catching up"  # an acceptor is also silent if nobody asks it
     return None
@@ -83,10 +81,7 @@ def test_unharmed_program_passes(combination, tmp_path):
     result, harmed_moments = run(combination, tmp_path, is_harmed=False)
 
     assert not harmed_moments
-    if result.verdict == "INCONCLUSIVE" and combination.shape is Shape.QUEUES and combination.harm in NEEDS_FAULT:
-        assert not result.properties["progress"].checked, result.sentence
-    else:
-        assert result.verdict == "PASS", (result.sentence, result.violations, result.undecided)
+    assert result.verdict == "PASS", (result.sentence, result.violations, result.undecided)
 
 
 def test_part_for_ci_has_each_pair():

@@ -13,10 +13,11 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from harness.api.listener import Listener, Work
+from harness.backends.registry import find_backend
 from harness.campaigns.profiling.catalogue import ALL, ANY_NODE, ONE_NODE
 from harness.campaigns.profiling.cell_run import Job, Observed, run_cell
 from harness.campaigns.profiling.earlier import DEFAULT_WORKLOAD
-from harness.campaigns.profiling.plans import cell_plan, why_unavailable
+from harness.campaigns.profiling.plans import cell_plan, has_agents, why_unavailable
 from harness.campaigns.profiling.service import service_of
 from harness.errors import HarnessFault, UserError
 from harness.record.profile import HEALTHY, Cell, CellRun, Profile, Service, Setup
@@ -24,7 +25,7 @@ from harness.record.redaction.arguments import masked_words
 from harness.runs.checking import move_run, render
 from harness.runs.workers.interrupt import deferred_interrupts
 from harness.runs.workers.pool import Pool, WorkerDied, local_executor
-from harness.systems.loading.from_plan import named_system
+from harness.systems.loading.from_plan import named_system, system_of
 from harness.text.lists import joined
 from harness.text.times import span
 from nemesis.plan import DEFAULT_MIX, SECOND, Plan, encode_plan
@@ -164,6 +165,9 @@ class Profiler:
         services = (service_of(observed.operations, self._hold_ns, 0) for observed in healthy)
         subject.prompt_ns = median_high(map(_prompt_ns, filter(None, services)))
         subject.knows_leader = all(observed.elections_ns for observed in healthy)
+        if has_agents(subject.steady):  # the votes show the leader, but only in virtual time
+            is_virtual = find_backend(subject.steady, subject.backend).deterministic
+            subject.knows_leader = is_virtual and bool(system_of(subject.steady).accepted)
         if not subject.knows_leader and subject.steady.cluster.nodes > 1:
             subject.notes.append(NO_LEADER)
 
@@ -210,7 +214,7 @@ class Profiler:
         if service is None:
             return replace(run, outcome="inconclusive", why="no operation was due; raise --rate or --hold")
         elections = sum(0 <= time_ns < self._hold_ns for time_ns in observed.elections_ns)
-        known_elections = elections if subject.knows_leader else None
+        known_elections = elections if subject.knows_leader and observed.elections_ns else None
         return replace(run, service=service, impact=observed.impact, elections=known_elections)
 
     def _setup(self, subject: Subject) -> Setup:
@@ -264,7 +268,9 @@ def _prompt_ns(healthy: Service) -> int:
 def _cells_of(subject: Subject, cells: Sequence[Cell]) -> list[Cell]:
     """The cells that can be measured for this system. Notes which ones cannot."""
     same_as_any_node: tuple[str, ...] = ()
-    if subject.steady.cluster.nodes == 1:
+    if has_agents(subject.steady):
+        same_as_any_node = () if subject.knows_leader else ONE_NODE
+    elif subject.steady.cluster.nodes == 1:
         same_as_any_node = (*ONE_NODE, ALL)
     elif not subject.knows_leader:
         same_as_any_node = ONE_NODE

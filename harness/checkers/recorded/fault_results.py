@@ -12,6 +12,7 @@ from harness.record.rows import FaultEvent, joint_evidence
 from nemesis.faults import KINDS, Fault, Trait, kinds_with
 from nemesis.faults.evidence import MISSED, NOT_LANDED, took_effect
 from nemesis.faults.verify import VERIFY
+from nemesis.wording.injected_faults import agents_hit
 from nemesis.wording.planned_faults import describe
 
 MIN_WINDOW_NS = 50_000_000
@@ -133,11 +134,12 @@ def _result(
         evidence["not_begun"] = "the record has no event of this fault"
     window = None if begin_ns is None else (begin_ns, max(end_ns or case.ended_ns, begin_ns + MIN_WINDOW_NS))
     recovery = case.service_level.recovery
+    agents = () if fault.process else agents_hit(targets, evidence)
     return FaultResult(
         index=index,
         kind=fault.kind,
         targets=targets,
-        describe=describe(fault, index, targets),
+        describe=describe(fault, index, agents or targets),
         begin_ns=begin_ns,
         end_ns=end_ns,
         evidence=evidence,

@@ -37,6 +37,7 @@ from nemesis.faults.interleave import INTERLEAVE, places_held
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import SourceLine, Symptom
 from nemesis.scheduling.missed_events import MISSED_UNTIL
+from nemesis.wording.injected_faults import agents_hit
 
 MISMATCH_TRIES = 3
 DATA, NO_RECOVERY = "lost or wrong data", "no recovery"
@@ -233,6 +234,7 @@ def begun_faults(
             anchors=trail.anchors(fault.begin_ns, fault.targets) if trail else (),
             places=tuple(places_held(fault.targets, fault.evidence)) if fault.kind == INTERLEAVE.name else (),
             missed_until=fault.evidence.get(MISSED_UNTIL, ""),
+            agents=agents_hit(fault.targets, fault.evidence),
             lacked_quorum=MISSED_UNTIL in fault.evidence and lacked_quorum(fault, results, rows, size),
         )
     return begun

@@ -59,6 +59,8 @@ class Begun(msgspec.Struct, frozen=True):
     """Why it ended although its ``until`` event had not come; see ``nemesis/scheduling/missed_events.py``."""
     lacked_quorum: bool = False
     """Whether the faults had left no quorum at that time."""
+    agents: tuple[str, ...] = ()
+    """In words, if it hit single agents of one program."""
 
 
 class Attempt(msgspec.Struct, frozen=True):

@@ -44,7 +44,8 @@ from harness.backends.probe.advice import on_one_line
 from harness.backends.real_time import NO_MEMORY, NO_OPERATOR, Member, RealTimeBackend, Step
 from harness.backends.restored_files import RESTORATION
 from harness.errors import HarnessFault, UserError
-from harness.programs.boxes.children import ChildFaults
+from harness.host import python_memory
+from harness.programs.boxes.children import ChildFaults, awaited_locks
 from harness.programs.boxes.disk.plain_folder import STORE
 from harness.programs.boxes.disk.server import OPERATIONS
 from harness.programs.boxes.disk.size_limit import PlainFolders
@@ -133,6 +134,9 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         self.pause_child = forked.pause_child
         self.stutter_process = forked.stutter_process
         self.release_processes = forked.release_processes
+        self.identity_of = python_memory.identity_of
+        self.held_locks = python_memory.held_locks
+        self.awaited_locks = awaited_locks
 
     @classmethod
     def open(cls, plan: Plan, directory: Path, data: Path, note: Note) -> Self:

@@ -2,12 +2,13 @@
 
 from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager, suppress
+from pathlib import Path
 
 import psutil
 
 from harness.backends.contract import Note
 from harness.backends.exits import KILL_NOTE
-from harness.host import procfs
+from harness.host import procfs, python_memory
 from harness.host.procfs import GONE
 from harness.programs.boxes.members import BoxedNode
 from nemesis.backend_interface import Evidence, Parameter
@@ -83,6 +84,16 @@ class ChildFaults:
     def _is_in_paused_tree(self, node: BoxedNode, child: Victim) -> bool:
         trees = (member.victim for member in (node, *node.processes.values()))
         return any(tree and self._faults.is_paused(tree) and child.process in tree.members() for tree in trees)
+
+
+def awaited_locks(pid: int) -> list[int]:
+    """A thread that waits for a semaphore is in a call whose first argument is that semaphore's address."""
+    addresses = []
+    for path in Path(f"/proc/{pid}/task").glob("*/syscall"):
+        with suppress(OSError, ValueError):  # it has ended, or is running
+            _number, first_argument, *_ = path.read_text().split()
+            addresses.append(int(first_argument, 16))
+    return python_memory.locks_at(pid, addresses)
 
 
 def _victims(node: BoxedNode, process: int | str) -> list[Victim]:

@@ -31,7 +31,7 @@ def stalls(case: Case) -> Iterator[Violation]:
     limit_ns = max(case.plan.settle_ns, int(note(case, "workload").get("failover_s", 0) * SECOND))
     run = Recording(case)
     for fault in run.faults:
-        if fault.index in demanding and fault.end_ns - fault.start_ns > limit_ns and _is_only_fault(run, fault):
+        if fault.index in demanding and fault.end_ns - fault.start_ns > limit_ns and is_only_fault(run, fault):
             yield from _stall(case, run, fault, limit_ns)
 
 
@@ -41,7 +41,7 @@ def check_early(case: Case) -> CheckResult:
     return CheckResult("recovery", Verdict.FAIL if violations else Verdict.PASS, "", violations)
 
 
-def _is_only_fault(run: Recording, fault: InjectedFault) -> bool:
+def is_only_fault(run: Recording, fault: InjectedFault) -> bool:
     """Whether the other nodes were left alone, and kept running."""
     others = (other for other in run.faults if other is not fault and other.kind != "surge")
     if any(other.start_ns < fault.end_ns and other.end_ns > fault.start_ns for other in others):

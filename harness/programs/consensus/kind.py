@@ -52,8 +52,9 @@ lazy from harness.runs.system_plan import PlanOptions
 lazy from harness.systems.system import Cluster, System
 lazy from harness.workloads.workload import Workload
 lazy from nemesis.faults import Fault
-lazy from nemesis.plan import Pace, Plan
+lazy from nemesis.plan import Pace, Plan, data
 lazy from nemesis.plan.reproducer import Wait
+lazy from nemesis.targets.agents import AGENTS
 lazy from nemesis.targets.child_processes import HIT
 lazy from reports.model import RunModel
 lazy from reports.paxos.slot_grid import Slots
@@ -64,6 +65,9 @@ class PrintsItsLog(AnyProgram):
 
     name = "consensus"
     stamp_decimals = 6
+
+    def has_inner_agents(self, cluster: data.Cluster) -> bool:
+        return cluster.nodes == 1
 
     def fault_problems(self, where: str, fault: Fault) -> Iterable[str]:
         return ()
@@ -128,7 +132,7 @@ class PrintsItsLog(AnyProgram):
         return one_process_hint(case, missing)
 
     def leaves_node_up(self, evidence: Mapping[str, object]) -> bool:
-        return HIT in evidence
+        return HIT in evidence or AGENTS in evidence
 
     def leader_advice(self, seen: missed_targets.LeaderEvidence) -> str:
         if seen.is_polled or seen.is_logged:

@@ -140,6 +140,11 @@ class VirtualBackend:
         self.resume = processes.resume
         self.children = simulation.children
         self.kill_child = processes.kill_child
+        self.identity_of = simulation.identity_of
+        self.held_locks = simulation.held_locks
+        self.awaited_locks = simulation.awaited_locks
+        self.follow_pipes = simulation.follow_pipes
+        self.vote_getter = simulation.vote_getter
 
         self._devices = DeviceFaults(self._cluster_nodes(), simulation, self._code)
         self.add_links = self._devices.add_links

@@ -87,6 +87,7 @@ class RemoteSimulation(Remote[Simulation]):
     start_clock = forwarded(Simulation.start_clock)
     reseed = forwarded(Simulation.reseed)
     follow_steps = forwarded(Simulation.follow_steps)
+    follow_pipes = forwarded(Simulation.follow_pipes)
     freeze = forwarded(Simulation.freeze)
     finish = forwarded(Simulation.finish)
 
@@ -113,6 +114,10 @@ class RemoteSimulation(Remote[Simulation]):
 
     # Queries
     children = forwarded(Simulation.children)
+    identity_of = forwarded(Simulation.identity_of)
+    held_locks = forwarded(Simulation.held_locks)
+    awaited_locks = forwarded(Simulation.awaited_locks)
+    vote_getter = forwarded(Simulation.vote_getter)
     disk_counts = forwarded(Simulation.disk_counts)
     exhausted_disk_size = forwarded(Simulation.exhausted_disk_size)
     listening = forwarded(Simulation.listening)

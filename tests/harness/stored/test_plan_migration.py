@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions, plan_for
 from harness.stored import plans
-from harness.stored.plans import FORMAT_1_RELEASES, REMOVED_FIELDS, encode_copy, encode_recorded, open_plan
+from harness.stored.plans import FORMAT_1_RELEASES, REMOVED_FIELDS, encode_copy, encode_recorded, migrate, open_plan
 from nemesis.plan import SHORT_BACKLOG, Pace, Plan, PlanError, encode_plan
 
 SWITCHES = [(section, name) for section, names in REMOVED_FIELDS.items() for name in names]
@@ -91,3 +91,19 @@ def test_plan_names_its_recorder_only_to_another_version(monkeypatch):
     assert plan.recorded_by == "1.0"
     assert open_plan(encode_copy(plan)).recorded_by == "1.0"
     assert open_plan(encode_recorded(plan)).recorded_by == ""
+
+
+@pytest.mark.parametrize(
+    ("recorded_by", "nodes", "fault", "target"),
+    [
+        ("0.11.0", 1, {"target": "leader"}, "all"),
+        ("0.11.0", 1, {"target": "agent:n1"}, "all"),
+        ("0.11.0", 1, {"target": "one", "process": "child:2"}, "one"),
+        ("0.11.0", 3, {"target": "leader"}, "leader"),
+        ("0.13.1", 1, {"target": "leader"}, "leader"),
+        ("", 1, {"target": "leader"}, "leader"),
+    ],
+)
+def test_older_plan_for_one_program_still_hits_the_whole_program(recorded_by, nodes, fault, target):
+    stored = {"system": {"plugin": "consensus"}, "cluster": {"nodes": nodes}, "faults": [{"kind": "kill", **fault}]}
+    assert migrate(stored | {"recorded_by": recorded_by})["faults"][0]["target"] == target

@@ -11,7 +11,8 @@ from harness.programs.servers.storm.children import aim_at_child
 from harness.programs.servers.storm.knowledge import Knowledge
 from nemesis.draws import stream
 from nemesis.faults import Fault
-from nemesis.targets.child_processes import Child, matching, selector_problem
+from nemesis.targets.agents import Agent
+from nemesis.targets.child_processes import Child, matching, matching_agents, selector_problem
 
 CHILDREN = [
     Child(10, "postgres", "postgres: checkpointer"),
@@ -36,6 +37,16 @@ CHILDREN = [
 def test_children_are_selected_by_age_name_or_title(process, pids):
     assert not selector_problem(process)
     assert [child.pid for child in matching(process, CHILDREN)] == pids
+
+
+@pytest.mark.parametrize(
+    ("process", "pids"),
+    [("child:b", [2]), ("child:c", []), ("child:a", [1]), ("child:main.py", [1, 2]), ("child:python", [1, 2])],
+)
+def test_agent_is_not_selected_by_a_part_of_a_word(process, pids):
+    children = [Child(pid, "python3", "python3 -c bootstrap /abc/main.py") for pid in (1, 2)]
+    agents = [Agent(1, ("a", "Process-1"), "Process run"), Agent(2, ("b",), "Process run")]
+    assert [child.pid for child in matching_agents(process, children, agents)] == pids
 
 
 @pytest.mark.parametrize("process", ["child:", "child: ", "child:0"])

@@ -154,6 +154,9 @@ class Shrinker:
         best.return_to_kept()
         begun, faults = best.last.begun, best.plan.faults
         targets = [begun[index].targets if index in begun else () for index in range(len(faults))]
+        for index, hit in begun.items():
+            if hit.agents and not faults[index].process:
+                targets[index] = hit.agents
         sentences = [
             describe(fault, index, targets[index]) for index, fault in enumerate(faults) if fault.kind != VERIFY
         ]

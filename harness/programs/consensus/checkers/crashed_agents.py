@@ -6,7 +6,9 @@ from harness.checkers.case import Case
 from harness.programs.checks.facts import FINISHED_NOTE, node_of, note
 from harness.record.log_lines import LogLine
 from harness.record.rows import FaultEvent
+from nemesis.backend_interface import Evidence
 from nemesis.faults import Trait, has_trait
+from nemesis.targets.agents import AGENTS
 from nemesis.targets.child_processes import HIT
 
 ALIVE_NOTE = "alive"
@@ -20,18 +22,16 @@ def why_faults_missed(case: Case) -> str:
     return f", and the program ended by itself (let it run for longer{alternative})"
 
 
+def hit_children(row: FaultEvent, node: str) -> list[Evidence]:
+    """The forked processes that a fault has hit on this node. Each has at least its ``pid``."""
+    if AGENTS in row.evidence:
+        return list(row.evidence[AGENTS])
+    return [row.evidence[HIT][node]] if node in row.evidence.get(HIT, ()) else []
+
+
 def killed_children(case: Case, node: str) -> list[int]:
     """Their process ids."""
-    return [row.evidence[HIT][node]["pid"] for row in _ends(case, node) if node in row.evidence.get(HIT, ())]
-
-
-def unreplaced_children(case: Case, node: str) -> int:
-    """How many of the node's killed children have no successor at the end."""
-    hits = [row.evidence[HIT][node] for row in _ends(case, node) if node in row.evidence.get(HIT, ())]
-    before = max((hit.get("children", 0) for hit in hits), default=0)
-    if not before:  # an older record
-        return len(hits)
-    return min(len(hits), max(0, before - len(note(case, ALIVE_NOTE).get(node, ()))))
+    return [child["pid"] for row in _ends(case, node) for child in hit_children(row, node)]
 
 
 def crash_times(case: Case, node: str, lines: Sequence[LogLine]) -> list[int]:
@@ -40,8 +40,8 @@ def crash_times(case: Case, node: str, lines: Sequence[LogLine]) -> list[int]:
     times_ns = []
     for row in _ends(case, node):
         if HIT in row.evidence:
-            child = row.evidence[HIT].get(node)
-            if child is None or (pids and child["pid"] not in pids):
+            killed = {child["pid"] for child in hit_children(row, node)}
+            if not killed or (pids and pids.isdisjoint(killed)):
                 continue
         times_ns.append(row.time_ns - case.started_ns)
     return times_ns
@@ -67,10 +67,3 @@ def finished_nodes(case: Case) -> set[str]:
     programs = {name for row in case.notes(FINISHED_NOTE) for name in row.targets}
     down = set(map(node_of, programs)) - note(case, ALIVE_NOTE).keys()
     return {node for node in down if node in programs or _ends(case, node)[-1].kind == FINISHED_NOTE}
-
-
-def may_be_killed_child(case: Case, node: str, lines: Sequence[LogLine]) -> bool:
-    """Whether a fault may have killed the forked process that printed these lines. Real time does not show who did."""
-    killed = set(killed_children(case, node))
-    printers = {line.pid for line in lines if line.pid}
-    return bool(killed & printers if printers else killed)

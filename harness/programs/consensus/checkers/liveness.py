@@ -18,7 +18,7 @@ import json
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
-from itertools import islice
+from itertools import islice, pairwise
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -30,16 +30,14 @@ from harness.checkers.properties import Demand, beyond_model, checked_by, not_ap
 from harness.checkers.recording import InjectedFault, Recording
 from harness.programs.checks import recovery, undeclared_removals
 from harness.programs.checks.facts import note
-from harness.programs.checks.stalled_majority import stalls
+from harness.programs.checks.stalled_majority import is_only_fault, stalls
 from harness.programs.consensus.checkers import missing_decisions
+from harness.programs.consensus.checkers.absent_agents import AbsentAgents, Hit
 from harness.programs.consensus.checkers.crashed_agents import (
     ALIVE_NOTE,
     crash_times,
     finish_times,
     finished_nodes,
-    killed_children,
-    may_be_killed_child,
-    unreplaced_children,
 )
 from harness.programs.consensus.checkers.instance_gaps import Gaps
 from harness.programs.consensus.checkers.known_quorums import REMOVED_NOTE, has_harmed_disk, last_removed_ns
@@ -51,7 +49,7 @@ from harness.programs.consensus.checkers.quiet_periods import (
     QuietPeriods,
     earliest_verdict_ns,
 )
-from harness.programs.consensus.checkers.silent_agents import silent_agents
+from harness.programs.consensus.checkers.silent_agents import silent_agents, were_all_asked
 from harness.programs.consensus.checkers.unmatched_patterns import no_match
 from harness.programs.consensus.system import CATCH_UP, GAPS, PROGRESS, probe_interval_s
 from harness.record.excuses import AIDED_LEARNER, SILENT_AGENT, UNCONFIRMED_GAP, UNLEARNED_INSTANCE, Excuse
@@ -61,6 +59,7 @@ from harness.text.lists import joined
 from harness.text.times import instant, planned_span
 from nemesis.faults import Trait, has_trait
 from nemesis.plan import SECOND, Plan
+from nemesis.triggers.printed_steps import ACCEPTED, LEARNED
 
 ABOUT_PROGRESS = "After the faults, and beside a dead minority, new values are learned."
 ABOUT_CATCH_UP = "After the faults, each learner learns what the others have learned, and a new value."
@@ -72,7 +71,8 @@ STUCK_NOTE = "stuck_learners"
 SKIPPED = ". It has learned later instances; if it may skip some, as after a snapshot, set skips_instances = True"
 OWN_VALUES = "the program makes its own values; to see whether new ones are learned, set `submitted`"
 GAP_RULE = "catch-up/gap"
-QUEUE_LOCK = "a process that is killed while it holds the lock of a Queue blocks the others"
+VALUES_IN_VAIN = 10
+"""A program may give each value to any of its agents. So many values have not all gone to an absent one by chance."""
 
 
 class Debt(NamedTuple):
@@ -101,6 +101,7 @@ class Liveness:
         self._healed_ns = (case.healed_ns or case.ended_ns) - case.started_ns
         self._alive = note(case, ALIVE_NOTE)
         self._finished = finished_nodes(case)
+        self.agents = AbsentAgents(case)
         removed = note(case, REMOVED_NOTE)
         self._ever_removed = set(removed.get("ever", ()))
         self._removed = set(removed.get("now", ())) | (self._ever_removed - self._alive.keys())
@@ -145,7 +146,7 @@ class Liveness:
         if self.why_not_demanded(check):
             return []
         debts = self._missing(check)
-        if doubt := self._doubt_about_children(self._run.faults):
+        if doubt := self._doubt_about_agents(self._run.faults):
             return [debt._replace(doubt=f"{debt.violation.sentence}, but {doubt}") for debt in debts]
         return debts
 
@@ -174,9 +175,10 @@ class Liveness:
         for period in quiet.periods:
             faults = quiet.faults_before(period)
             down = self._killed_for_good(faults) | self._ever_removed
-            learners = [learner for learner, node in self.record.learners.items() if node not in down]
+            gone = self._gone(self.record.decisions, self._lost(faults))
+            learners = [one for one, node in self.record.learners.items() if node not in down and one not in gone]
             has_ended = any(at_ns < period[1] for node in self._finished for at_ns in finish_times(self._case, node))
-            if has_ended or not learners or self._too_few_nodes(faults) or self._doubt_about_children(faults):
+            if has_ended or not learners or self._too_few_nodes(faults) or self._doubt_about_agents(faults):
                 continue
             if check == PROGRESS:
                 yield from quiet.stalls(period, down)
@@ -220,7 +222,7 @@ class Liveness:
             return Demand((check,), why="no line matched `learned`")
         if why := self._too_few_nodes(self._run.faults):
             return beyond_model(why, check)
-        if self.record.learners and not self.expected_learners and not self._forked_learners:
+        if self.record.learners and not self.expected_learners and not self._may_have_learner():
             return beyond_model(
                 "all learners were killed or removed" if self._removed else "all learners were killed", check
             )
@@ -239,14 +241,45 @@ class Liveness:
             role = declared.roles[node]
             if left[role] < declared.needed[role]:
                 return f"too few agents are left without {node}"
-        return ""
+        return self.agents.too_few(self._lost(faults))
 
-    def _doubt_about_children(self, faults: Sequence[InjectedFault]) -> str:
+    def _lost(self, faults: Sequence[InjectedFault]) -> list[Hit]:
+        """The forked agents that these faults have killed for good, on nodes that go on."""
+        indexes = {fault.index for fault in faults}
+        dead_nodes = self._killed_for_good(faults)
+        return [kill for kill in self.agents.lost if kill.fault in indexes and kill.node not in dead_nodes]
+
+    def _doubt_about_agents(self, faults: Sequence[InjectedFault]) -> str:
         """Why a stall after these faults need not be the program's mistake."""
-        hit = {node for fault in faults if has_trait(fault.kind, Trait.RESTARTS) for node in fault.nodes}
-        if any(map(self._may_lack_essential_child, hit - self._killed_for_good(faults))):
-            return f"a forked agent was killed, which the others may need; {QUEUE_LOCK}"
-        return ""
+        return self.agents.doubt(self._lost(faults))
+
+    def _may_have_learner(self) -> bool:
+        """Real time does not always show whom a kill has hit."""
+        return 0 < len(self._lost(self._run.faults)) < len(self.record.learners)
+
+    def stalls_without_agents(self) -> Iterator[Violation]:
+        """Those while a fault with ``must_serve`` keeps forked agents away."""
+        plan = self._case.plan
+        for fault in self._run.faults:
+            absent = [hit for hit in self.agents.hits if hit.fault == fault.index]
+            if not absent or not plan.faults[fault.index].must_serve or not is_only_fault(self._run, fault):
+                continue
+            if not self.agents.doubt([*absent, *(kill for kill in self.agents.lost if kill not in absent)]):
+                yield from self._stalls_during(fault)
+
+    def _stalls_during(self, fault: InjectedFault) -> Iterator[Violation]:
+        requests = self.record.requests
+        learned_ns = sorted(request.learned_ns for request in requests if request.learned_ns is not None)
+        during_ns = [at_ns for at_ns in learned_ns if fault.start_ns < at_ns < fault.end_ns]
+        for since_ns, until_ns in pairwise([fault.start_ns, *during_ns, fault.end_ns]):
+            in_vain = sum(since_ns < request.time_ns < until_ns for request in requests)
+            if until_ns - since_ns > self._case.plan.settle_ns and in_vain >= VALUES_IN_VAIN:
+                text = (
+                    f"{fault} at {instant(fault.start_ns)}; the other agents learned none of {in_vain} values "
+                    f"from {instant(since_ns)} to {instant(until_ns)}"
+                )
+                violation = self._run.violation(text, rule=STALLED_RULE, anomaly="No progress")
+                yield replace(violation, time_ns=self._case.started_ns + until_ns)
 
     def quorum_restarted(self) -> list[str]:
         """The restarted nodes of a role, if they are so many that the others are no quorum."""
@@ -259,27 +292,21 @@ class Liveness:
                 return sorted(nodes & restarted)
         return []
 
-    def _may_lack_essential_child(self, node: str) -> bool:
-        """A forked process is known to be dispensable only if it was one of the spare acceptors, and nothing else."""
-        killed = set(killed_children(self._case, node))
-        if not killed:
-            return False
-        declared = self.record.declared
-        spare = (declared.acceptors - 1) // 2
-        if declared.vote_quorum:  # phase 1 must meet each quorum of phase 2
-            spare = min(declared.acceptors - declared.vote_quorum, declared.vote_quorum - 1)
-        voters = {step.line.pid for step in self.record.steps("accepted")}
-        learners = {step.line.pid for step in self.record.decisions}
-        return len(killed) > spare or len(voters) < declared.acceptors or not killed <= voters - learners
+    def _gone(self, steps: list[Step], lost: Sequence[Hit]) -> set[str]:
+        """Those of the steps' agents that these kills may have hit."""
+        agents = {step.agent for step in steps} if lost else set()
+        return {one for one in agents if self.agents.kills_of([step for step in steps if step.agent == one], lost)}
 
     def _not_killed(self, agents: dict[str, str], steps: list[Step]) -> dict[str, list[int]]:
         """Each of the agents that should be alive -> when it has crashed before. One that has quit is among them."""
         expected = {}
+        gone = self._gone(steps, self.agents.lost)
         for agent, node in agents.items():
-            lines = [step.line for step in steps if step.agent == agent]
-            if (node in self._alive or node in self._finished) and not may_be_killed_child(self._case, node, lines):
-                finishes_ns = finish_times(self._case, node)
-                expected[agent] = [at_ns for at_ns in crash_times(self._case, node, lines) if at_ns not in finishes_ns]
+            own = [step for step in steps if step.agent == agent]
+            if (node in self._alive or node in self._finished) and agent not in gone:
+                crashes_ns = set(crash_times(self._case, node, [step.line for step in own]))
+                crashes_ns.update(kill.time_ns for kill in self.agents.kills_of(own, self.agents.kills))
+                expected[agent] = sorted(crashes_ns.difference(finish_times(self._case, node)))
         return expected
 
     @cached_property
@@ -287,33 +314,28 @@ class Liveness:
         members = {learner: node for learner, node in self.record.learners.items() if node not in self._removed}
         return self._not_killed(members, self.record.decisions)
 
-    @cached_property
-    def _forked_learners(self) -> list[str]:
-        """The learners on running nodes whose process a fault may have killed."""
-        running = (
-            learner for learner, node in self.record.learners.items() if node in self._alive.keys() - self._removed
-        )
-        return [learner for learner in running if learner not in self.expected_learners]
-
     def _silent_agents(self) -> Iterator[Debt]:
         if not self._new_decisions or self.record.declared.single_decree:
             return
         running = self._alive.keys() - self._ever_removed
         restarted = silent_agents(self._case, running, self._healed_ns) if self.must_keep_running else ()
-        for text in (*restarted, *self._silent_children()):
+        since_ns = max(self._new_decisions[0].time_ns, self._probed_since_ns())
+        for text in restarted:
             violation = self._run.violation(text, rule=BEHIND_RULE)
-            since_ns = max(self._new_decisions[0].time_ns, self._probed_since_ns())
             yield Debt(
                 violation, since_ns, f"{text}. To accept this, {self.how_to_waive(CATCH_UP)}", suspicion=SILENT_AGENT
             )
-
-    def _silent_children(self) -> Iterator[str]:
-        """A killed learner that its program has replaced must learn a new value. The lines do not say which it is."""
-        learning = {step.agent for step in self._new_decisions}
-        silent = [learner for learner in self._forked_learners if learner not in learning]
-        nodes = {self.record.learners[learner] for learner in self._forked_learners}
-        if len(silent) > sum(unreplaced_children(self._case, node) for node in nodes):
-            yield f"{joined(silent)} learned no new value after the faults, although a killed process was replaced"
+        for kill in self.agents.silent_successors() if self.must_keep_running else ():
+            text = f"{kill.name} printed no step after its restart"
+            debt = Debt(self._run.violation(text, rule=BEHIND_RULE), since_ns)
+            if LEARNED in kill.process.steps:  # it is reported as a learner
+                continue
+            if kill.name in self.agents.lock_waits():  # so it is not merely unused
+                yield debt
+            elif kill.process.votes and were_all_asked(self.record.steps(ACCEPTED), kill.time_ns):
+                yield debt._replace(
+                    doubt=f"{text}. To accept this, {self.how_to_waive(CATCH_UP)}", suspicion=SILENT_AGENT
+                )
 
     @cached_property
     def _knows_submissions(self) -> bool:
@@ -341,7 +363,11 @@ class Liveness:
         if declared.single_decree or not (proofs or needs_new_value):
             proofs = self.record.decisions
         agents = {step.agent for step in proofs}
-        return [learner for learner in (*self.expected_learners, *self._forked_learners) if learner in agents]
+        return [learner for learner in self.record.learners if learner in agents and self._may_be_alive(learner)]
+
+    def _may_be_alive(self, learner: str) -> bool:
+        is_on_running_node = self.record.learners[learner] in self._alive.keys() - self._removed
+        return learner in self.expected_learners or is_on_running_node
 
     def progress(self) -> Coverage:
         """The values that show progress."""
@@ -531,6 +557,7 @@ class Liveness:
             is_expected = not set(declared.takers).issubset(set(down) - self._finished)
         else:  # the program may have sent its values to a dead agent
             is_expected = bool(self.late_requests or declared.single_decree) and set(declared.takers).isdisjoint(down)
+        lost = self._lost(self._run.faults)
         if self.has_progressed() or not is_expected:
             return
         since_ns = self._last_progress_ns()
@@ -544,12 +571,14 @@ class Liveness:
             text += f"; the last instance that a learner printed was {instances[-1]}"
         if down:
             text += f"; only {joined(down)} stayed down"
-        has_lost_child = any(killed_children(self._case, node) for node in self._alive)
-        if has_lost_child and not self._doubt_about_children(self._run.faults):
-            text += f"; an acceptor was killed, and {QUEUE_LOCK}"
+        if lost:
+            text += f"; only {joined([kill.name for kill in lost])} stayed down"
         violation = self._run.violation(text, rule=STALLED_RULE, anomaly="No progress")
         violation = replace(violation, time_ns=self._case.started_ns + since_ns)
-        yield Debt(violation, max(since_ns, self._probed_since_ns()))
+        may_take_values = any(not kill.process.votes or LEARNED in kill.process.steps for kill in lost)
+        is_by_chance = may_take_values and not declared.has_load and len(self.late_requests) < VALUES_IN_VAIN
+        doubt = f"{text}, but the program may have given its last values to that agent" if is_by_chance else ""
+        yield Debt(violation, max(since_ns, self._probed_since_ns()), doubt)
 
     @cached_property
     def _recovered_ns(self) -> int:
@@ -582,7 +611,8 @@ def check_progress(case: Case) -> CheckResult:
     if record.declared.received and record.decisions and not record.steps("received"):
         return CheckResult(PROGRESS, Verdict.INCONCLUSIVE, no_match(record, "received"), about=ABOUT_PROGRESS)
     is_demanded = PROGRESS not in record.declared.waived
-    violations, doubts = recovery.without_slow_host(case, stalls(case) if is_demanded else ())
+    found = [*stalls(case), *liveness.stalls_without_agents()] if is_demanded else []
+    violations, doubts = recovery.without_slow_host(case, found)
     if violations:
         return conclude(PROGRESS, ABOUT_PROGRESS, case, (), _with_advice(liveness, PROGRESS, violations), "")
     summary = "values were learned despite the faults"
@@ -656,6 +686,8 @@ def _aided_learners(case: Case) -> Iterator[Excuse]:
 
 def _with_advice(liveness: Liveness, check: str, violations: Iterable[Violation], advice: str = "") -> list[Violation]:
     advised = []
+    if waits := liveness.agents.lock_waits():
+        advice = f". {'; '.join(waits.values())}"
     if liveness.had_faults_while_forming:
         advice += ". A node was away while the cluster formed; if the others need it to start, set needs_peers_to_start = True"
     for violation in violations:

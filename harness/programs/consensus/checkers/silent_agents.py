@@ -32,6 +32,11 @@ def _silent_acceptors(record: ConsensusRecord, restarted: dict[str, int]) -> Ite
         yield f"{joined(silent)} cast no vote after a restart, although every acceptor had voted on most proposals"
 
 
+def were_all_asked(votes: Sequence[Step], before_ns: int) -> bool:
+    earlier = [vote for vote in votes if vote.time_ns < before_ns]
+    return _were_all_asked(earlier, {vote.agent for vote in votes})
+
+
 def _were_all_asked(votes: Sequence[Step], acceptors: set[str]) -> bool:
     """Whether most proposals got all votes while no acceptor had crashed. A thrifty leader asks only a quorum."""
     last_ns = {vote.agent: vote.time_ns for vote in votes if vote.line.incarnation == 1}

@@ -3,6 +3,7 @@
 It starts the roles in order, hands the printed steps to the scheduler, and at the end waits for the learners.
 """
 
+import re
 from typing import Protocol, cast
 
 import msgspec
@@ -18,6 +19,7 @@ from harness.programs.consensus.checkers.printed_record import REDIRECTED_NOTE
 from harness.programs.consensus.checkers.quiet_periods import TCP_NOTE
 from harness.programs.consensus.fault_model import admits_storms, fault_model
 from harness.programs.consensus.missing_declarations import missing_declarations
+from harness.programs.consensus.running.agent_directory import FollowsPipes, ObservedAgents
 from harness.programs.consensus.running.early_violation import EarlyViolation
 from harness.programs.consensus.running.members import Members
 from harness.programs.consensus.system import CATCH_UP, NOTE, PROGRESS, Declaration, load_hook
@@ -30,12 +32,16 @@ from harness.system_kind import kind_declared_by, kind_for
 from harness.systems.loading.from_plan import system_of, system_used
 from harness.systems.loading.hooks import client_nodes, client_roles
 from harness.systems.printed_log import LOG_MEMBERS
-from nemesis.faults import Trait, has_trait
+from harness.systems.system import System
+from nemesis.faults import KINDS, Fault, Trait, has_trait
 from nemesis.faults.children import children_of
-from nemesis.plan import MILLISECOND, SECOND, Plan
+from nemesis.plan import MILLISECOND, SECOND, Plan, members
 from nemesis.recovery.deadline import Deadline
+from nemesis.scheduling.agent_faults import may_mean_agents
 from nemesis.scheduling.chained_scheduler import GRID_NS
 from nemesis.scheduling.episodes.ballots import Declared
+from nemesis.targets import depends_on_leader
+from nemesis.targets.agents import AGENTS, names_in
 from nemesis.triggers import event_of
 from nemesis.triggers.printed_steps import ACCEPTED, LEARNED, PROMISED, pattern_for
 
@@ -60,9 +66,24 @@ def validate_steps(plan: Plan) -> None:
         raise UserError("this plan was made for a system file with other declarations; pass it with --plan")
     validate_system(plan)
     for index, fault in enumerate(plan.faults):
+        unknown = set(names_in(fault.target)).difference(dict(members(plan.cluster)))
+        if unknown and fault.from_ns is None and not _prints_names(system):
+            raise UserError(f"faults[{index}].target: to name {min(unknown)}, add the group `agent` to `learned`")
         for event in map(event_of, (fault.trigger, fault.until)):
             if (pattern := pattern_for(event)) and not getattr(system, pattern):
                 raise UserError(f"faults[{index}]: {event} needs the pattern `{pattern}` in the system file")
+
+
+def _prints_names(system: System) -> bool:
+    """Otherwise a single node is one agent, whatever it forks."""
+    return any(
+        "agent" in re.compile(pattern).groupindex for pattern in (system.learned, system.promised, system.accepted)
+    )
+
+
+def _needs_pipes(fault: Fault) -> bool:
+    """Whether the fault depends on who writes to whom within one program."""
+    return may_mean_agents(fault) and (KINDS[fault.kind].device == "link" or depends_on_leader(fault.target, it=None))
 
 
 class LogWatch:
@@ -75,6 +96,9 @@ class LogWatch:
         self.model = fault_model(self._system, self._cluster)
         crash_stop = (node.number for node in self._cluster.nodes if node.name not in self.model.restarting)
         run.scheduler.nodes.crash_stop.update(crash_stop)
+        has_agents = self.model.is_one_program and _prints_names(self._system)
+        self._agents = ObservedAgents(self._backend, run.directory) if has_agents else None
+        run.scheduler.nodes.agents = self._agents
         self._members = Members(run)
         run.fault_listeners.append(self._members.follow_fault)
         run.fault_listeners.append(self._count_restarts)
@@ -95,6 +119,9 @@ class LogWatch:
         """Call this when the backend has started, and before the nodes do."""
         if any(fault.episode for fault in self._run.plan.faults):
             self._run.scheduler.follow_steps(self._declared_steps())
+        needs_pipes = self._agents is not None and any(map(_needs_pipes, self._run.plan.faults))
+        if needs_pipes and isinstance(self._backend, FollowsPipes):
+            self._backend.follow_pipes(self._system.accepted)
 
     def start_roles(self) -> None:
         *earlier, last = self._stages()
@@ -245,6 +272,8 @@ class LogWatch:
         up = (view for view in self._backend.agents() if view.up)
         alive = {view.name: [child.pid for child in children_of(run.scheduler.nodes, view.id)] for view in up}
         self._members.note_removed_nodes()
+        if self._agents is not None and self._agents.has_looked:
+            run.note(AGENTS, (), self._agents.as_evidence())
         run.note(ALIVE_NOTE, (), dict(alive))
         return bool(alive)
 

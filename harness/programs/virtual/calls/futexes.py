@@ -169,6 +169,7 @@ def _wait(thread: Thread, address: int, private: int, deadline: int | None, wall
         _enqueue(thread, thread.process.futexes, address)
     else:
         _enqueue(thread, machine.shared_futexes, address & _PAGE_OFFSET)
+    thread.futex_address = address
     thread.yield_streak = 0
     try:
         while True:

@@ -86,6 +86,8 @@ class Machine:
         """Set while its disk is being prepared: each path of the host that it has used -> whether it has opened it."""
         self.observer: ObserverInterface | None = None
         """Set only in a replay for `torture explain`."""
+        self.on_call: Callable[[Thread, int, int], None] | None = None
+        """While the pipes between its processes are followed, this gets each call's first and third argument."""
         self.interleaving: InterleavingInterface | None = None
         """Set during the fault ``interleave``."""
 

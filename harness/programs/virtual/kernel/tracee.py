@@ -215,7 +215,8 @@ class Thread:
     """A thread's scheduling state, and access to its memory and registers. Creating one adds it to its process."""
 
     __slots__ = (
-        "alive", "calls", "connected", "coroutine", "deadline", "deadline_is_wall", "futex", "held", "is_delayed",
+        "alive", "calls", "connected", "coroutine", "deadline", "deadline_is_wall", "futex", "futex_address",
+        "held", "is_delayed",
         "machine", "notification", "process", "registers", "retry_until", "sent_on", "short_sleeps", "signal",
         "signalled", "spin_address", "spin_length", "spin_traps", "spins", "syscall", "tid", "wait_count", "waits",
         "waker", "yield_streak",
@@ -250,6 +251,8 @@ class Thread:
         self.deadline_is_wall = False
         self.futex: tuple[dict[int, list[Thread]], int] | None = None
         """The futex queue in which the thread waits, as (table of queues, key)."""
+        self.futex_address = 0
+        """The address of its latest wait for a futex."""
         self.waker: Thread = self
         """The thread that last woke this one from a futex."""
         self.retry_until: int | None = None

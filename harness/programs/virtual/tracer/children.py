@@ -26,7 +26,7 @@ def _threads(machine: Machine, params: Mapping[str, Parameter]) -> list[Thread]:
     return [thread for thread in machine.threads() if wanted in (thread.process.pid, thread.process.program)]
 
 
-def _hold(machine: Machine, threads: list[Thread], change: int) -> None:
+def hold(machine: Machine, threads: list[Thread], change: int) -> None:
     for thread in threads:
         thread.held += change
     machine.holds.changed()
@@ -34,9 +34,9 @@ def _hold(machine: Machine, threads: list[Thread], change: int) -> None:
 
 def pause_process(machine: Machine, params: Mapping[str, Parameter], seed: int) -> Iterator[Evidence]:
     threads = _threads(machine, params)
-    _hold(machine, threads, +1)
+    hold(machine, threads, +1)
     yield {"state": "stopped"}
-    _hold(machine, threads, -1)
+    hold(machine, threads, -1)
 
 
 def stutter_process(machine: Machine, params: Mapping[str, Parameter], seed: int) -> Iterator[Evidence]:
@@ -52,12 +52,12 @@ def stutter_process(machine: Machine, params: Mapping[str, Parameter], seed: int
     def stop() -> None:
         if active:
             held.extend(_threads(machine, params))
-            _hold(machine, held, +1)
+            hold(machine, held, +1)
             scheduler.at(scheduler.now + stopped_ns, resume)
             scheduler.at(scheduler.now + period_ns, stop)
 
     def resume() -> None:
-        _hold(machine, held, -1)
+        hold(machine, held, -1)
         held.clear()
 
     stop()

@@ -51,7 +51,7 @@ class _Sender:
 
 
 class LateSenders:
-    """The runner calls it only while a fault is on the link from the thread's node to itself."""
+    """The runner calls it only while a fault is on the link from the thread's node to itself, or may come later."""
 
     def __init__(self) -> None:
         self._senders: defaultdict[Thread, _Sender] = defaultdict(_Sender)
@@ -74,10 +74,9 @@ class LateSenders:
         sender.may_wake_late = True
         if pipe is not sender.new_pipe and pipe not in sender.locks and pipe not in sender.unlocked:
             _watch_for_lock(thread, sender, pipe)
-        if pipe in sender.unlocked:
-            yield from thread.machine.scheduler.delay(thread, draw_delay_ns(thread))
         self._pipes.note_pipe(thread, signed(first_argument), pipe)
         if pipe in sender.unlocked:
+            yield from thread.machine.scheduler.delay(thread, draw_delay_ns(thread, self._pipes.readers_of([pipe])))
             yield from self._pipes.wait_while_cut(thread, [pipe], is_feeder=False)
         self._pipes.note_write(thread, pipe)
 
@@ -93,8 +92,8 @@ class LateSenders:
             sender.may_wake_late = False
         if not (sender.locks or named_semaphores(thread)):
             return
-        delay_ns = draw_delay_ns(thread)
         pipes, is_feeder = list(sender.locks), _is_feeder(thread, sender)
+        delay_ns = draw_delay_ns(thread, self._pipes.readers_of(pipes))
         is_held = delay_ns or self._pipes.cut_of(thread, pipes, is_feeder=is_feeder)
         if is_held and result is None and thread.notification is not None:
             thread.execute_call()  # later, another reader may have taken what it has waited for

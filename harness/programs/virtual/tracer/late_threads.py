@@ -16,6 +16,7 @@ overtake it there, so it is held in stages:
 Goroutines wake each other without a system call, so Go's threads are left alone.
 """
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from harness.programs.virtual.calls import futexes
@@ -107,9 +108,9 @@ class LateThreads:
             yield from _delay(thread, draw_delay_ns(thread))
 
 
-def draw_delay_ns(thread: Thread) -> int:
+def draw_delay_ns(thread: Thread, receiver_pids: Sequence[int] = ()) -> int:
     machine = thread.machine
-    return machine.network.links.lateness_ns(machine.number, machine.scheduler.now)
+    return machine.network.links.lateness_ns(machine.number, machine.scheduler.now, thread.process.pid, receiver_pids)
 
 
 def _delay(thread: Thread, delay_ns: int) -> Waiting:

@@ -1,6 +1,7 @@
 """Who writes to whom through the pipes of a node, and which senders a partition between its processes holds.
 
-It is idle unless the plan has episodes. ``late_senders.py`` decides where a thread can be held.
+It is idle unless the plan has episodes, or link faults on single agents.
+``late_senders.py`` decides where a thread can be held.
 """
 
 import os
@@ -45,6 +46,10 @@ class PipeTraffic:
         reader = arrivals.party(machine.number, reader_pid) if reader_pid else None
         if writer.pid and writer != reader:
             arrivals.note_received(reader, arrivals.note_sent(writer))
+
+    def readers_of(self, pipes: Sequence[Description]) -> list[int]:
+        """Their process ids, or 0 for one that is unknown."""
+        return [self._readers.get(self._inodes.get(pipe, 0), 0) for pipe in pipes]
 
     def cut_of(self, thread: Thread, pipes: Sequence[Description], *, is_feeder: bool) -> Cut | None:
         """Only a feeder waits for a receiver that is cut off. Any other thread would stop its whole agent."""

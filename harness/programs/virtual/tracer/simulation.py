@@ -20,6 +20,7 @@ from harness.backends.isolation.network import CLIENTS_ADDRESS
 from harness.backends.log_files import is_log_file
 from harness.backends.output import OutputLog, open_streams
 from harness.errors import Disturbed
+from harness.host import python_memory
 from harness.programs.unix_relay.places import Place
 from harness.programs.unix_relay.relay import UnixRelay
 from harness.programs.virtual.calls.signals import send_signal
@@ -65,6 +66,7 @@ from harness.programs.virtual.tracer.call_printer import CallPrinter
 from harness.programs.virtual.tracer.child_ends import ChildEnds
 from harness.programs.virtual.tracer.children import children_of
 from harness.programs.virtual.tracer.client_starter import ClientStarter
+from harness.programs.virtual.tracer.crash_loops import CrashLoops
 from harness.programs.virtual.tracer.debugging import freeze
 from harness.programs.virtual.tracer.imaging import Imaging
 from harness.programs.virtual.tracer.instructions import Instructions
@@ -76,6 +78,7 @@ from harness.programs.virtual.tracer.printed_steps import StepFinder
 from harness.programs.virtual.tracer.processor_limit import ProcessorLimit
 from harness.programs.virtual.tracer.programs import fork_program, give_identity
 from harness.programs.virtual.tracer.supervisor import Supervisor, processor_s
+from harness.programs.virtual.tracer.vote_senders import VoteSenders
 from harness.programs.virtual.tracer.watchdog import Looping
 from harness.record import assertions
 from harness.record.contacts import Contacts
@@ -142,10 +145,12 @@ class Simulation:
         """Processes whose end the harness has not seen yet."""
         self.accidents: list[Accident] = []
         self.child_ends = ChildEnds(may_be_agents=setup.lines_by_process)
+        self._crash_loops = CrashLoops()
         self.supervisor.on_thread_end = self.child_ends.add_thread
         self.logged: list[tuple[int, str]] = []
         """Log events that the harness has not seen yet, each after its node."""
         self.step_finder: StepFinder | None = None
+        self._vote_senders: VoteSenders | None = None
         self.clients = self._add_machine(CLIENTS, "clients", CLIENTS_ADDRESS)
         clients_place = Place.here()
         self.clients.interfaces = sandbox.set_up_clients_network()
@@ -288,6 +293,13 @@ class Simulation:
         self.network.arrivals = Arrivals(self.scheduler, self.network.links, by_process=len(self.nodes) == 1)
         self.step_finder = StepFinder(self.scheduler, self.network.arrivals, patterns)
 
+    def follow_pipes(self, vote_pattern: str) -> None:
+        """For a single node. Call this after ``follow_steps``, if at all."""
+        if self.network.arrivals is None:
+            self.network.arrivals = Arrivals(self.scheduler, self.network.links, by_process=True)
+        self._vote_senders = VoteSenders(vote_pattern)
+        self.nodes[0].on_call = self._vote_senders.before_call
+
     def start_clock(self, started_ns: int | None = None) -> None:
         self.supervisor.watchdog.load_has_begun = True
         self._limit.on_load_begins()
@@ -362,9 +374,12 @@ class Simulation:
             pid = thread.process.pid
             if not thread.process.from_hook:
                 self.child_ends.printed(thread)
+                self._crash_loops.printed(thread.process, data)
             writer = (stream, pid) if self.setup.lines_by_process else stream
             if self._activity is not None:
                 self._activity.printed(thread)
+            if self._vote_senders is not None:
+                self._vote_senders.printed(pid, data)
             if machine.observer is not None:
                 machine.observer.printed(thread, data)
             try:
@@ -448,6 +463,8 @@ class Simulation:
             self.scheduler.events.append((machine.number, PROCESS_ENDED))
         elif machine.is_node:
             self.child_ends.add(process, code)
+            if self.setup.lines_by_process:
+                self._crash_loops.on_end(process, code)
         if machine.observer is not None and machine.is_node and not machine.processes:
             machine.observer.ended(code)
         if not others:
@@ -600,6 +617,19 @@ class Simulation:
 
     def children(self, node: int) -> list[Child]:
         return children_of(self.nodes[node])
+
+    def identity_of(self, pid: int) -> python_memory.Identity | None:
+        return python_memory.identity_of(pid)
+
+    def held_locks(self, pid: int) -> list[int]:
+        return python_memory.held_locks(pid)
+
+    def awaited_locks(self, pid: int) -> list[int]:
+        threads = (thread for node in self.nodes for thread in node.threads() if thread.process.pid == pid)
+        return python_memory.locks_at(pid, [thread.futex_address for thread in threads if thread.futex])
+
+    def vote_getter(self) -> int | None:
+        return self._vote_senders.leader() if self._vote_senders else None
 
     def disk_counts(self, node: int) -> dict[str, int]:
         return self.disk(node).count()

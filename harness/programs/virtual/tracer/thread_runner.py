@@ -213,8 +213,10 @@ class ThreadRunner:
                 preempt_at = self._next_preemption(machine, logged)
             if machine.interleaving is not None:
                 yield from machine.interleaving.at_call(thread, number, a, returns=False)
-            if faulted_links and own_link in faulted_links:
+            if machine.on_call is not None or (faulted_links and own_link in faulted_links):
                 yield from self._late_senders.before_call(thread, a, b)
+                if machine.on_call is not None:
+                    machine.on_call(thread, a, c)
             if may_nap:
                 began_ns = scheduler.now
                 self._spin_traps.note_call(thread)

@@ -186,24 +186,23 @@ def test_nothing_is_demanded_without_a_living_learner(run):
 
 
 @pytest.mark.parametrize(
-    ("declared", "killed", "is_demanded"),
+    ("declared", "killed", "expected"),
     [
-        ({"acceptors": 3}, [], True),
-        ({"acceptors": 3}, [1], True),
-        ({"acceptors": 3}, [1, 2], False),
-        ({"acceptors": 4}, [1, 2], False),
-        ({"acceptors": 5}, [1, 2], True),
-        ({"acceptors": 6}, [1], False),
-        ({"acceptors": 5}, [5], False),
-        ({"acceptors": 5}, [9], False),
-        ({"acceptors": 4}, [1], True),
-        ({"acceptors": 5, "vote_quorum": 2}, [1], True),
-        ({"acceptors": 5, "vote_quorum": 2}, [1, 2], False),
-        ({"acceptors": 5, "vote_quorum": 4}, [1], True),
-        ({"acceptors": 5, "vote_quorum": 4}, [1, 2], False),
+        ({"acceptors": 3}, [], Verdict.FAIL),
+        ({"acceptors": 3}, [1], Verdict.FAIL),
+        ({"acceptors": 3}, [1, 2], NOT_DEMANDED),
+        ({"acceptors": 4}, [1, 2], NOT_DEMANDED),
+        ({"acceptors": 5}, [1, 2], Verdict.FAIL),
+        ({"acceptors": 6}, [1], Verdict.INCONCLUSIVE),
+        ({"acceptors": 5}, [9], Verdict.INCONCLUSIVE),
+        ({"acceptors": 4}, [1], Verdict.FAIL),
+        ({"acceptors": 5, "vote_quorum": 2}, [1], Verdict.FAIL),
+        ({"acceptors": 5, "vote_quorum": 2}, [1, 2], NOT_DEMANDED),
+        ({"acceptors": 5, "vote_quorum": 4}, [1], Verdict.FAIL),
+        ({"acceptors": 5, "vote_quorum": 4}, [1, 2], NOT_DEMANDED),
     ],
 )
-def test_stall_after_a_killed_child_is_a_doubt_unless_that_was_a_spare_acceptor(run, declared, killed, is_demanded):
+def test_stall_after_a_killed_child_fails_if_that_was_a_spare_acceptor(run, declared, killed, expected):
     """The processes 1 to 5 of n1 vote, and the last also learns."""
     run.declared |= VOTES | declared
     for pid in range(1, 6):
@@ -214,8 +213,35 @@ def test_stall_after_a_killed_child_is_a_doubt_unless_that_was_a_spare_acceptor(
     for pid in killed:
         run.fault("kill", "n1", 3, 3)
         run.rows[-2].evidence[HIT] = {"n1": {"pid": pid}}
-    assert run.verdict(PROGRESS) == (Verdict.FAIL if is_demanded else Verdict.INCONCLUSIVE)
-    assert (liveness.QUEUE_LOCK in PROGRESS(run.case()).summary) == bool(killed)
+    assert run.verdict(PROGRESS) == expected
+
+
+def _agent(pid, code, *steps):
+    return {"pid": pid, "names": [f"agent{pid}"], "code": code, "steps": steps, "is_running": pid != 1}
+
+
+@pytest.mark.parametrize(
+    ("agents", "expected"),
+    [
+        pytest.param([_agent(1, "Proposer"), _agent(2, "Proposer")], Verdict.FAIL, id="one of two proposers"),
+        pytest.param([_agent(1, "Proposer"), _agent(2, "Client")], Verdict.INCONCLUSIVE, id="the only proposer"),
+        pytest.param([_agent(1, ""), _agent(2, "")], Verdict.INCONCLUSIVE, id="unknown code"),
+        pytest.param(
+            [_agent(1, "run"), _agent(2, "run"), _agent(3, "run", "learned")], Verdict.INCONCLUSIVE, id="shared code"
+        ),
+        pytest.param([_agent(pid, "Node", "learned") for pid in (1, 2, 3)], Verdict.FAIL, id="one of three"),
+        pytest.param([_agent(1, "Leader", "learned"), _agent(2, "Node", "learned")], Verdict.INCONCLUSIVE, id="unlike"),
+    ],
+)
+@pytest.mark.parametrize("values", [1, liveness.VALUES_IN_VAIN])
+def test_others_must_do_without_an_agent_only_if_one_has_its_role(run, agents, expected, values):
+    run.decide(1, 0, "a")
+    for number in range(values):
+        run.log(11, f"submitting b{number}")
+    run.fault("kill", "n1", 3, 3)
+    run.rows[-2].evidence.update({HIT: {"n1": {"pid": 1}}, "agents": [{"name": "agent1", "pid": 1}]})
+    run.note(31, "agents", processes=agents, unmapped=[])
+    assert run.verdict(PROGRESS) == (expected if values > 1 else Verdict.INCONCLUSIVE)
 
 
 @pytest.mark.parametrize(
@@ -275,7 +301,7 @@ def test_program_without_a_new_value_has_progressed_unless_it_waits_for_its_last
     [
         pytest.param([1, 2], False, Status.CHECKED, id="it stays dead"),
         pytest.param([1, 2, 4], True, Status.CHECKED, id="its successor learns"),
-        pytest.param([1, 2, 4], False, Status.UNCHECKED, id="its successor hangs"),
+        pytest.param([1, 2, 4], False, Status.VIOLATED, id="its successor hangs"),
     ],
 )
 def test_killed_child_must_learn_again_if_it_is_replaced(run, children_at_end, learns_again, expected):

@@ -1,0 +1,138 @@
+"""Faults hit single agents of one program, and the others must go on."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+import harness
+from harness.backends.probe.abilities import why_no_virtual_time
+from nemesis.plan import PlanError
+
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")]
+
+PROGRAM = Path(__file__).with_name("agents_on_queues.py")
+NAMES = {"north", "east", "west"}
+SYSTEM = """
+import sys
+from harness import Consensus
+
+class OnQueues(Consensus):
+    nodes, acceptors, recovery_s, restarts, skips_instances = 1, 3, 6, {restarts}, True
+    waived = ("gaps",)
+    learned = r"(?P<agent>\\w+) learned (?P<instance>\\d+) (?P<value>.*)"
+    accepted = r"(?P<agent>\\w+) accepted (?P<instance>\\d+) (?P<ballot>\\d+) (?P<value>.*)"
+
+    def command(self, node, cluster):
+        return [sys.executable, "-S", {program!r}, *{options!r}]
+
+    def submit_line(self, value, node, cluster):
+        return value
+"""
+OWN_FAULT = """
+class Freeze:
+    def inject(self, process):
+        process.suspend()
+
+    def heal(self, process):
+        process.resume()
+"""
+
+
+@pytest.fixture(autouse=True)
+def in_scratch_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def write_system(options):
+    words = options.split()
+    Path("system.py").write_text(SYSTEM.format(restarts="restart" in words, program=str(PROGRAM), options=words))
+
+
+def run(options, kind, target, *, backend="virtual", duration="1s", total="2s", **fields):
+    write_system(options)
+    fault = {"kind": kind, "target": target, "at": "700ms", "duration": duration, **fields}
+    return harness.run("system.py", backend=backend, faults=[fault], duration=total, rate=10, seed=1)
+
+
+def learners_during_fault(result):
+    [fault] = result.results.faults
+    begin_s, end_s = fault.begin_ns / 1e9 + 0.2, fault.end_ns / 1e9 - 0.1
+    lines = re.findall(r"([\d.]+) (\w+) learned", (result.directory / "logs" / "n1.1.log").read_text())
+    return {name for stamp, name in lines if begin_s < float(stamp) < end_s}
+
+
+def agents_hit(result):
+    return [agent["name"] for fault in result.results.faults for agent in fault.evidence.get("agents", ())]
+
+
+def test_pause_stops_only_the_named_agent():
+    result = run("unnamed", "pause", "agent:west")
+    assert result.verdict == "PASS", result.results.sentence
+    assert (agents_hit(result), learners_during_fault(result)) == (["west"], {"north", "east"})
+    assert "agent west of n1" in result.results.faults[0].describe
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize(
+    ("options", "kind", "target", "fields", "absent"),
+    [
+        ("forkserver", "pause", "all", {"process": "child:west"}, "west"),
+        ("spawn", "kill", "agent:north", {}, "north"),
+        ("unnamed", "kill", "leader", {}, "east"),
+        ("", "partition", "agent:west", {}, "west"),
+        ("", "delay", "agent:north", {"params": {"way": "in", "delay": "2s"}}, "north"),
+        ("", "pause", "agent:north", {"backend": "boxes"}, "north"),
+        ("", "faults.py:Freeze", "agent:west", {"backend": "boxes"}, "west"),
+    ],
+)
+def test_others_go_on_without_the_agent_that_was_hit(options, kind, target, fields, absent):
+    Path("faults.py").write_text(OWN_FAULT)
+    result = run(options, kind, target, **fields)
+    assert result.verdict == "PASS", result.results.sentence
+    assert (agents_hit(result), learners_during_fault(result)) == ([absent], NAMES - {absent})
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize(
+    ("options", "kind", "target", "backend", "message"),
+    [
+        ("", "pause", "agent:wets", "virtual", "no agent 'wets'.*west"),
+        ("same-name", "kill", "agent:agent", "virtual", "ambiguous"),
+        ("unnamed", "kill", "agent:west", "boxes", r"Process\(name='west'\)"),
+        ("", "drop", "agent:west", "virtual", "lose nothing"),
+        ("", "delay", "agent:west", "boxes", "only virtual time"),
+    ],
+)
+def test_target_that_means_no_single_agent_is_refused(options, kind, target, backend, message):
+    with pytest.raises((harness.UserError, PlanError), match=message):
+        run(options, kind, target, backend=backend)
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize(
+    ("options", "kind", "fields"),
+    [("no-failover", "kill", {}), ("", "pause", {"must_serve": True, "duration": "7s", "total": "8s"})],
+)
+def test_stall_without_the_leader_fails(options, kind, fields):
+    result = run(options, kind, "leader", **fields)
+    assert "progress/stalled" in {violation.rule for violation in result.violations}, result.results.sentence
+    assert "east" in result.results.sentence
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("options", ["restart", "restart unnamed"])
+@pytest.mark.parametrize("keeps_lock", [False, True])
+def test_agent_that_main_restarts_must_catch_up(options, keeps_lock):
+    result = run(f"{options} keep-lock" if keeps_lock else options, "kill", "agent:west", at="733ms")
+    assert result.verdict == ("FAIL" if keeps_lock else "PASS"), result.results.sentence
+    assert not (result.directory / "logs" / "n1.2.log").exists()
+    assert ("waits for the lock of a Queue that the killed west held" in result.results.sentence) == keeps_lock
+
+
+@pytest.mark.sampled
+def test_agent_that_crashes_at_each_restart_is_a_crash_and_no_limit():
+    result = run("restart no-recovery", "kill", "agent:west")
+    assert result.verdict == "FAIL", result.results.sentence
+    assert "FileExistsError" in result.results.sentence
+    assert (result.directory / "logs" / "n1.1.log").read_text().count("Traceback") < 20
