@@ -60,10 +60,7 @@ def assert_was_harmed(combination, harmed_moments):
 
 
 @pytest.mark.parametrize("combination", cases(ALL, PAIRWISE))
-def test_harm_does_not_pass(combination, tmp_path, request):
-    if combination == Combination(Shape.QUEUES, Harm.NO_FAILOVER, Moment.TRIAL):
-        reason = "a known false PASS: the trial cannot tell whether one program has a second proposer"
-        request.applymarker(pytest.mark.xfail(reason=reason, strict=True))
+def test_harm_does_not_pass(combination, tmp_path):
     result, harmed_moments = run(combination, tmp_path, is_harmed=True)
 
     assert_was_harmed(combination, harmed_moments)

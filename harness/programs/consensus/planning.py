@@ -9,7 +9,17 @@ from harness.errors import UserError
 from harness.programs.consensus.fault_model import admits_storms, in_flight_within, planned_fault_model
 from harness.programs.consensus.searches import STRATEGY, is_turn_of_strategy
 from harness.programs.consensus.strategy import aims, search
-from harness.programs.consensus.strategy.circumstances import BRISK, HEAVY, Links, circumstances_of, load_of, with_theme
+from harness.programs.consensus.strategy.agent_kills import is_turn_of_kills
+from harness.programs.consensus.strategy.circumstances import (
+    BRISK,
+    HEAVY,
+    Circumstances,
+    Links,
+    Theme,
+    circumstances_of,
+    load_of,
+    with_theme,
+)
 from harness.programs.consensus.strategy.one_by_one import one_by_one
 from harness.programs.consensus.strategy.program import Operator, Printed, Program
 from harness.programs.consensus.strategy.run import Run
@@ -158,6 +168,8 @@ def _search_plan(plan: Plan, model: FaultModel, asked: PlanOptions) -> Plan:
         circumstances = circumstances._replace(links=Links.USUAL)
     if not asked.duration_ns and not asked.rate:  # a theme sets both
         circumstances = with_theme(circumstances, program, turn, progress)
+    if is_turn_of_kills(program, plan.seed, progress):
+        circumstances = Circumstances(theme=Theme.AGENT_KILLS)
     if circumstances.is_dense and (asked.duration_ns or asked.rate):  # a dense load sets both
         circumstances = circumstances._replace(load=HEAVY)
     load = load_of(circumstances, scale, plan.seed, progress.runs, system_of(plan).max_rate)

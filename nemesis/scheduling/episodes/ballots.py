@@ -50,6 +50,8 @@ class Ballots:
         """Each acceptor's latest promise or vote."""
         self.learners: dict[Party, None] = {}
         self._acceptor_count = 0
+        self._processes: dict[tuple[bool, str], Party] = {}
+        """(Whether it learns, its printed name) -> an agent's latest process."""
 
     def numbered(self, step: PrintedStep) -> PrintedStep | None:
         """The step with its instance, even if the line has none, and with the first spelling of its ballot.
@@ -72,6 +74,7 @@ class Ballots:
         """Returns the events that the step is, in any instance. A line that is printed again is none."""
         if step.kind == printed_steps.REPLIED:
             return self._add_reply(step)
+        self._forget_predecessor(step)
         agents = self._agents[step.kind, step.instance, step.ballot]
         if (step.party, step.agent) in agents:
             return []
@@ -100,6 +103,16 @@ class Ballots:
             self._ballots[step.instance][step.ballot] = None
             sizes = {printed_steps.VOTE: 1, printed_steps.QUORUM: vote_quorum}
         return [event for event, size in sizes.items() if len(agents) == size]
+
+    def _forget_predecessor(self, step: PrintedStep) -> None:
+        """An agent of one program that was started again is another process, but no further acceptor or learner."""
+        if not step.party.pid or not step.agent:
+            return
+        key = (step.kind == LEARNED, step.agent)
+        predecessor = self._processes.get(key, step.party)
+        self._processes[key] = step.party
+        if predecessor != step.party:
+            (self.learners if step.kind == LEARNED else self.latest).pop(predecessor, None)
 
     def _add_reply(self, step: PrintedStep) -> list[str]:
         only_learns = step.party in self.learners and not self.takes_values(step.party)

@@ -30,7 +30,7 @@ from nemesis.plan import Plan
 from nemesis.scheduling.episodes.ballots import Ballots, Declared
 from nemesis.scheduling.episodes.catch_up import CatchUp
 from nemesis.scheduling.episodes.targets import Past, StepTargets
-from nemesis.targets.child_processes import CHILD
+from nemesis.targets.child_processes import ANY, CHILD
 from nemesis.triggers import Triggers, event_of, parse_trigger, printed_steps
 from nemesis.triggers.printed_steps import EACH, PROCESSES, RIVAL, STEP, Party, PrintedStep, PrintedStepHost, is_step
 
@@ -246,16 +246,17 @@ class Stages:
             self._away[index] = parties
 
     def _with_names(self, fault: Fault, parties: list[Party]) -> Fault | None:
-        """Among the processes of one node, a partition takes them all, and another fault the first that was forked."""
+        """Among the processes of one node, a partition or a kill takes them all, and another fault only the first."""
         named = replace(fault, target="agent:" + ",".join(self._nodes.names(party.node for party in parties)))
         pids = [party.pid for party in parties if party.pid]
         if not pids:
             return named
-        if fault.kind not in KINDS_ON_CHILD:
-            return replace(named, params=fault.params | {PROCESSES: ",".join(map(str, pids))})
-        children = [child.pid for child in children_of(self._nodes, parties[0].node)]
-        numbers = [children.index(pid) + 1 for pid in pids if pid in children]
-        return replace(named, process=f"{CHILD}{numbers[0]}") if numbers else None
+        if fault.kind in KINDS_ON_CHILD:
+            children = {child.pid for child in children_of(self._nodes, parties[0].node)}
+            forked = [pid for pid in pids if pid in children]
+            pids = forked if has_trait(fault.kind, Trait.RESTARTS) else forked[:1]
+            named = replace(named, process=CHILD + ANY)
+        return replace(named, params=fault.params | {PROCESSES: ",".join(map(str, pids))}) if pids else None
 
     def end_if_finished(self, active: Collection[int], due: Collection[int]) -> list[int]:
         """Go on to the next episode if the current one is over or given up. Returns the faults that must end for that."""

@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import NamedTuple
 
 from nemesis.draws import Draw, stream
-from nemesis.faults import Fault, Trait, has_trait
+from nemesis.faults import KINDS_ON_CHILD, Fault, Trait, has_trait
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.scheduling.episodes.ballots import Ballots, Declared
 from nemesis.triggers.printed_steps import LEARNED, Party, PrintedStep, words_of
@@ -114,7 +114,7 @@ class StepTargets:
         model = self._model
         is_crash = has_trait(fault.kind, Trait.RESTARTS)
         if model.is_one_program:
-            return not is_crash and self._leaves_acceptors(party, chosen)
+            return self._may_kill_process(fault, party, chosen) if is_crash else self._leaves_acceptors(party, chosen)
         node = model.nodes[party.node]
         role = model.role_of(node)
         away = {*gone, *(one.node for one in chosen)}
@@ -127,6 +127,14 @@ class StepTargets:
         if fault.duration_ns == UNTIL_THE_END:
             return absent < model.spare(role)
         return node in model.restarting and (leaves_quorum or fault.until is None)
+
+    def _may_kill_process(self, fault: Fault, party: Party, chosen: list[Party]) -> bool:
+        if fault.kind not in KINDS_ON_CHILD or not party.pid or not self._crashable:
+            return False
+        leaves_quorum = self._leaves_acceptors(party, chosen)
+        if fault.duration_ns == UNTIL_THE_END:
+            return leaves_quorum and not chosen
+        return bool(self._model.restarting) and (leaves_quorum or fault.until is None)
 
     def _leaves_acceptors(self, party: Party, chosen: list[Party]) -> bool:
         acceptors = self._ballots.acceptors()

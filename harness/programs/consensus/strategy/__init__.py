@@ -11,6 +11,7 @@ Most runs play *episodes*. Each stops a few ballots of one instance, one after t
 * ``circumstances.py`` varies the load and the links, independently of the chains.
 * ``sequence.py`` and ``search.py`` put these together for one ``run.py``, and ``operator_steps.py`` adds actions and digests.
 
-``within_program.py`` generates dense faults for agents in one program, and ``one_by_one.py`` those of a run in real time.
+For agents in one program, ``agent_kills.py`` generates the kills, and ``within_program.py`` dense faults.
+``one_by_one.py`` generates the faults of a run in real time.
 ``program.py`` and ``time_scale.py`` hold what the system file and the trial say about the program.
 """

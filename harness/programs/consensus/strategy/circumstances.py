@@ -35,6 +35,8 @@ FIRST_LAGS = 4
 EPISODES_PER_LAG = 8
 THEME_PERIOD = 13
 IDLE_ABSENCE_NS = 130 * SECOND
+AGENT_KILLS_NS = 6 * SECOND
+"""What the restarts of such a run may add to it."""
 _UNDER_DENSE_FAULTS = {LIGHT: HEAVY, NOISY: HEAVY, HEAVY: BRISK}
 """A crash needs writes under way, and a takeover needs a backlog."""
 _LATE_CLIENT_SHARES = (0, 0.1, 0.1, 0.03) * 4 + (0.1,)
@@ -85,6 +87,7 @@ class Theme(Enum):
     LAGS = "lags"
     IDLE_ABSENCE = "a learner is away for minutes"
     LONG_OUTAGE = "long absence"
+    AGENT_KILLS = "agents of one program are killed"
 
 
 _THEMES = {
@@ -267,6 +270,8 @@ def load_of(circumstances: Circumstances, scale: TimeScale, seed: int, runs: int
     duration_ns = scale.duration_ns if seed else scale.first_run_ns
     if circumstances.theme == Theme.IDLE_ABSENCE:
         return Load(rate, 0, scale.duration_ns + IDLE_ABSENCE_NS)
+    if circumstances.theme == Theme.AGENT_KILLS:
+        return Load(rate, 0, scale.duration_ns + AGENT_KILLS_NS)
     if circumstances.theme == Theme.LONG_OUTAGE:
         return Load(rate, 0, duration_ns)
     if circumstances.load == BRISK:  # no faster than a program that decides one value at a time

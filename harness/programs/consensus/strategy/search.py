@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from harness.programs.consensus.strategy import absences
+from harness.programs.consensus.strategy.agent_kills import kill_episodes
 from harness.programs.consensus.strategy.chain_faults import episode_faults
 from harness.programs.consensus.strategy.circumstances import Links, Theme
 from harness.programs.consensus.strategy.late_answers import (
@@ -53,6 +54,8 @@ def search_faults(run: Run) -> tuple[Fault, ...]:
     faults = list(_episodes(run)) if circumstances.turn_within is None else []
     if not faults and model.is_one_program:
         faults += faults_within(program, run.seed, circumstances.turn_within or 0, run.duration_ns)
+    if not faults and model.is_one_program:  # that scenario has none of the model's kinds
+        faults += one_by_one(model, sorted(model.kinds & USUAL_KINDS), run.seed, run.duration_ns)
     if circumstances.is_dense:
         faults += late_messages(model, OVERTAKEN, int(OVERTAKEN_UNITS * program.scale.unit_ns))
     faults += one_by_one(model, sorted(model.kinds - USUAL_KINDS), run.seed, run.duration_ns)
@@ -78,6 +81,9 @@ def _episodes(run: Run) -> Iterator[Fault]:
     theme = run.circumstances.theme
     if theme == Theme.LONG_OUTAGE:
         yield absences.long_outage(run, draw)
+        return
+    if theme == Theme.AGENT_KILLS:
+        yield from (*_links(run), *kill_episodes(run))
         return
     if theme == Theme.IDLE_ABSENCE:
         episodes = [absences.idle_absence(run, draw)]

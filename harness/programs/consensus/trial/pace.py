@@ -204,7 +204,9 @@ def _probe_faults(calm: Observed, model: FaultModel, pace: Pace, removal: str) -
 def _absent_agents(calm: Observed, model: FaultModel, removal: str) -> list[str]:
     """Each node that takes values, if the others may go on without it. The first learner goes first: it often leads."""
     if model.is_one_program:
-        return [STEP + "proposer"] * 2
+        voters = {step.line.pid for step in calm.record.steps("accepted")}
+        plays_all_roles = voters == {step.line.pid for step in calm.record.decisions} and len(voters) > 1
+        return [STEP + "proposer", "leader" if plays_all_roles else STEP + "proposer"]
     learned_first = Counter(first.evidence.line.node for first in calm.record.values.first.values())
     nodes = [node for node in model.takers or model.nodes if model.may_be_absent(model.role_of(node))]
     targets = [named_nodes([node]) for node in sorted(nodes, key=lambda node: -learned_first[node])]

@@ -131,6 +131,14 @@ def test_agent_that_main_restarts_must_catch_up(options, keeps_lock):
 
 
 @pytest.mark.sampled
+def test_search_finds_a_missing_failover_within_three_runs():
+    write_system("no-failover")
+    result = harness.simulate("system.py", runs=3, jobs=1, faults="kill", shrink_for=0, explain=False)
+    assert result.verdict == "FAIL", result.sentence
+    assert [cluster.rule for cluster in result.clusters] == ["progress/stalled"]
+
+
+@pytest.mark.sampled
 def test_agent_that_crashes_at_each_restart_is_a_crash_and_no_limit():
     result = run("restart no-recovery", "kill", "agent:west")
     assert result.verdict == "FAIL", result.results.sentence

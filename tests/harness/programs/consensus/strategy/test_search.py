@@ -5,7 +5,8 @@ import random
 import pytest
 
 from harness.programs.consensus.fault_model import in_flight_within
-from harness.programs.consensus.strategy.circumstances import circumstances_of
+from harness.programs.consensus.strategy.agent_kills import is_turn_of_kills
+from harness.programs.consensus.strategy.circumstances import Circumstances, Theme, circumstances_of
 from harness.programs.consensus.strategy.one_by_one import one_by_one
 from harness.programs.consensus.strategy.program import Printed, Program
 from harness.programs.consensus.strategy.run import Run
@@ -114,3 +115,26 @@ def test_links_get_faster_after_each_run_that_they_have_hindered():
         return next(fault.params["delay_ns"] for fault in faults if fault.kind == "delay" and not fault.episode)
 
     assert [delay_ns(runs) / MILLISECOND for runs in (0, 1, 2, 100)] == [8, 4, 2, 0.5]
+
+
+@pytest.mark.parametrize("restarting", [(), ("main1",)])
+@pytest.mark.parametrize("has_votes", [False, True])
+def test_one_of_any_three_first_runs_kills_an_agent_of_one_program(restarting, has_votes):
+    alone = FaultModel(
+        {"main": ("main1",)}, {"main": 1}, restarting, USUAL_KINDS, ("main1",), in_flight=("lost", "held")
+    )
+    program = Program(alone, TimeScale(Pace(forked=3)), Printed(votes=has_votes))
+    for first in range(12):
+        seed, *_ = [first + runs for runs in range(3) if is_turn_of_kills(program, first + runs, Progress(runs))]
+        run = Run(program, Circumstances(theme=Theme.AGENT_KILLS), seed, 20 * SECOND, 20 * SECOND, Progress(), ())
+        faults = search_faults(run)
+        check_within(alone, faults)
+        assert any(fault.kind == "kill" and fault.target != "all" for fault in faults)
+
+
+@pytest.mark.parametrize("kind", ["kill", "pause", "stutter"])
+@pytest.mark.parametrize("restarting", [(), ("n1",)])
+def test_one_program_gets_a_requested_kind_with_every_seed(kind, restarting):
+    alone = FaultModel({"": ("n1",)}, {"": 1}, restarting, frozenset({kind}), ("n1",))
+    for seed in range(12):
+        assert {fault.kind for fault in faults_of(alone, TimeScale(Pace()), seed)} == {kind}
