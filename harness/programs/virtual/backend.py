@@ -187,6 +187,8 @@ class VirtualBackend:
 
     def start(self) -> None:
         self._start_tracer()
+        if self._logged_leader.needs_votes:
+            self.follow_steps({ACCEPTED: self.system.accepted})
         for name, evidence in self.restart(first_to_start(self.system, self.cluster)).items():
             if "error" in evidence:
                 raise BackendError(f"{name} did not start: {evidence['error']}")
@@ -298,6 +300,8 @@ class VirtualBackend:
         for node, event in reply.logged:
             if self._logged_leader.observe(node, self._controls[node].incarnations, event):
                 self._has_new_logged_leader = True
+        for step in reply.steps:
+            self._logged_leader.observe_step(step)
         self._note_ends(reply)
         return reply.result
 
