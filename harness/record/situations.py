@@ -19,6 +19,8 @@ LOWER_AFTER_RESTART = "instances where a lower ballot came after a restart"
 REPORT_AFTER_RESTART = "instances where only restarted acceptors knew a value"
 VOTE_BELOW_PROMISE = "instances where a vote came below another acceptor's promise"
 """Present only if the requests could not be seen. It then stands in for the two counts of lower ballots."""
+ADOPTED_BY_ANYONE = "instances where a later ballot had to adopt a value"
+"""Present only if it is above 0, and the ballots' proposers could not be seen. It then stands in for ``ADOPTED``."""
 
 SECOND_BALLOT = "instances with a second ballot"
 AFTER_CHOICE = "instances with a ballot after a value was chosen"
@@ -53,8 +55,8 @@ MISTAKES = {
 }
 """A listed situation -> what a program does wrong, if it fails there."""
 _WIDER = (SECOND_BALLOT, AFTER_CHOICE, RIVAL_VALUES, AFTER_RIVAL_VALUES, AFTER_RESTART)
-_NEED_REQUESTS = (LOWER_BALLOT, LOWER_AFTER_RESTART)
-_OF_VOTES = (*MISTAKES, VOTE_BELOW_PROMISE, *_WIDER, SUSPICIOUS_IN_INCARNATION, SUSPICIOUS_ACROSS_RESTART)
+_STAND_INS = {VOTE_BELOW_PROMISE: (LOWER_BALLOT, LOWER_AFTER_RESTART), ADOPTED_BY_ANYONE: (ADOPTED,)}
+_OF_VOTES = (*MISTAKES, *_STAND_INS, *_WIDER, SUSPICIOUS_IN_INCARNATION, SUSPICIOUS_ACROSS_RESTART)
 _OF_LEARNERS = {
     COMPETING: "a value competed with another proposer's",
     DURING_ABSENCE: "a value was decided while an agent was away",
@@ -83,10 +85,9 @@ def paxos_situations(reached: Counts) -> dict[str, int]:
 
 
 def observable(counts: Counts) -> Counts:
-    """A request that cannot be seen has the count 0, although it may have come."""
-    if VOTE_BELOW_PROMISE not in counts:
-        return counts
-    return {name: count for name, count in counts.items() if count or name not in _NEED_REQUESTS}
+    """What cannot be seen has the count 0, although it may have happened."""
+    hidden = {name for stand_in, names in _STAND_INS.items() if stand_in in counts for name in names}
+    return {name: count for name, count in counts.items() if count or name not in hidden}
 
 
 def situation_lines(counts: Counts) -> list[SituationLine]:
@@ -96,7 +97,7 @@ def situation_lines(counts: Counts) -> list[SituationLine]:
 
 def _listed(counts: Counts) -> list[str]:
     """The most telling group of which there are counts."""
-    for names in ((*MISTAKES, VOTE_BELOW_PROMISE), _WIDER, _OF_LEARNERS):
+    for names in ((*MISTAKES, *_STAND_INS), _WIDER, _OF_LEARNERS):
         if listed := [name for name in names if name in counts]:
             return listed + [name for name in _OF_SNAPSHOTS if name in counts]
     return []
@@ -128,6 +129,8 @@ def never_happened(
             "`torture simulate` searches for that, without `--plan`." if has_fixed_faults else "Search for longer."
         ]
     sentences = [*gaps, *_missing_patterns(counts, scope), *advice]
+    if ADOPTED_BY_ANYONE in counts and ADOPTED not in counts:
+        sentences.append("It was not seen whether a rival has adopted a value, or only a proposer that retried.")
     return " ".join(sentences or (f"There were no {name}." for name, count in counts.items() if not count))
 
 
@@ -141,7 +144,7 @@ def _missing_patterns(counts: Counts, scope: Scope) -> Iterator[str]:
     elif SECOND_BALLOT not in counts:
         yield "Only the learners were checked, and few mistakes reach them."
         yield "In a classic Paxos or a Raft, print the promises and votes, and declare `promised` and `accepted`."
-    elif ADOPTED in counts and LOWER_BALLOT not in counts and VOTE_BELOW_PROMISE not in counts:
+    elif DIFFERENT_REPORTS in counts and LOWER_BALLOT not in counts and VOTE_BELOW_PROMISE not in counts:
         yield "No promise was checked: let the acceptors print them, and declare `promised`."
 
 

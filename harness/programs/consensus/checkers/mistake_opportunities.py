@@ -251,6 +251,8 @@ def _in_phase_1(instance: _Instance) -> Iterator[_Opportunity]:
         ]
         certain = set.intersection(*outcomes) if outcomes else set()
         if len(values) == 1 and not _is_rival(instance, lowest, ballot):
+            if situations.ADOPTED in certain and not instance.observed.proposers:
+                yield _Opportunity(situations.ADOPTED_BY_ANYONE, lowest, ballot)
             certain &= {situations.DIFFERENT_REPORTS}
         yield from (_Opportunity(situation, lowest, ballot) for situation in certain)
 

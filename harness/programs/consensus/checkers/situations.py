@@ -143,6 +143,8 @@ def _of_votes(record: ConsensusRecord, election: _Election) -> dict[str, int]:
     names = _possible_situations(bool(record.declared.promised), bool(election.restarting), election.quorum)
     if record.declared.promised and votes and observed.requests is None:
         names.append(situations.VOTE_BELOW_PROMISE)
+    if reached[situations.ADOPTED_BY_ANYONE]:
+        names.append(situations.ADOPTED_BY_ANYONE)
     return {name: reached[name] for name in names}
 
 

@@ -118,6 +118,22 @@ def test_without_messages_a_weaker_count_replaces_the_lower_ballots(record):
     assert "promise" not in never_happened(found | {situations.SECOND_BALLOT: 1}, is_search=True)
 
 
+@pytest.mark.parametrize(("first_voters", "is_adopted"), [(("n1", "n2"), True), ((), False)])
+def test_without_messages_an_adopted_value_is_not_denied(record, first_voters, is_adopted):
+    record.declared |= VOTES
+    record.log(1, "promised 1", NODES)
+    record.log(2, "accepted 0 1 x", first_voters)
+    record.log(3, "promised 2", NODES)
+    record.log(4, "accepted 0 2 x", NODES)
+    found = reached(record)
+    lines = {line.situation: line.times for line in situation_lines(found) if "adopt" in line.situation}
+    if is_adopted:
+        assert lines == {"a later ballot had to adopt a value": 1}
+    else:
+        assert lines == {"a rival proposer had to adopt a value": 0}
+    assert ("whether a rival" in never_happened(found, is_search=True)) == is_adopted
+
+
 @pytest.mark.parametrize("absent", [situations.WITHOUT + "n1", situations.DURING_ABSENCE, situations.SECOND_BALLOT])
 def test_no_warning_denies_a_takeover_that_the_trial_has_seen(absent):
     found = {situations.DURING_ABSENCE: 5, situations.SECOND_BALLOT: 5, absent: 0}
