@@ -60,6 +60,7 @@ SCENARIOS: dict[str, dict[str, Any]] = {
 }
 """Under heavy load, a system that batches shows whether it still does."""
 CLIENTS = "clients"
+IN_PIPES = "between processes"
 
 SHORT_FAULTS = "short faults"
 LATE_MESSAGES = "late messages"
@@ -109,10 +110,13 @@ def measure_costs(bench: Bench, scenario_and_seed: tuple[str, int]) -> CostRun:
             rate = plan.workload.rate if has_only_stalled else 0
             return CostRun({}, results.violations[0].sentence, rule=rule, excessive_rate=rate)
         usage = results.environment.get("usage", ())
-        sample = costs_of(directory, *usage) if len(usage) == 2 else {}
+        counts_pipes = plan.cluster.nodes == 1 and kind_for(plan).checks_printed_lines  # its agents are its processes
+        sample = costs_of(directory, *usage, counts_pipes=counts_pipes) if len(usage) == 2 else {}
         if len(usage) == 2 and not results.counts["operations"]:
             instances = sum(check.stats.get("compared", 0) for check in results.checks)
-            sample = _resources(directory, usage[0], usage[1], instances) if instances else {}
+            sample = (
+                _resources(directory, usage[0], usage[1], instances, counts_pipes=counts_pipes) if instances else {}
+            )
         sentence = "" if sample else f"virtual time observed no successful operation: {results.sentence}"
         if sample:
             sample |= bench.service().without_faults(Case(RecordedRun(directory), plan))
@@ -162,7 +166,7 @@ def _contacted(run: Path, from_ns: int) -> int:
     return len({target for source, target, *_ in messages if source == CLIENTS})
 
 
-def costs_of(run: Path, before: Mapping[str, Any], after: Mapping[str, Any]) -> Amounts:
+def costs_of(run: Path, before: Mapping[str, Any], after: Mapping[str, Any], *, counts_pipes: bool = False) -> Amounts:
     """The costs between two results of ``Simulation.usage``. Empty if no operation succeeded."""
     from_ns = before["time_ns"]
     until_ns = after["time_ns"]
@@ -172,15 +176,21 @@ def costs_of(run: Path, before: Mapping[str, Any], after: Mapping[str, Any]) -> 
     # An operation that is in flight at the end has caused only a part of its costs, so it counts half.
     commands = (len(latencies_ns) + completed) / 2
     service = {MEDIAN: {"": median(latencies_ns)}, LOST: {"": 1 - len(latencies_ns) / due}}
-    return _resources(run, before, after, commands) | service
+    return _resources(run, before, after, commands, counts_pipes=counts_pipes) | service
 
 
-def _resources(run: Path, before: Mapping[str, Any], after: Mapping[str, Any], commands: float) -> Amounts:
+def _resources(
+    run: Path, before: Mapping[str, Any], after: Mapping[str, Any], commands: float, *, counts_pipes: bool
+) -> Amounts:
     """The costs that need no history. Without one, each agreed instance counts as a command."""
     from_ns = before["time_ns"]
     until_ns = after["time_ns"]
+    traffic = _traffic(run, from_ns, until_ns)
+    if counts_pipes:
+        traffic[MESSAGES][IN_PIPES] = after["pipe_writes"] - before["pipe_writes"]
+        traffic[SENT][IN_PIPES] = after["pipe_bytes"] - before["pipe_bytes"]
     totals: dict[str, Mapping[str, int]] = {
-        **_traffic(run, from_ns, until_ns),
+        **traffic,
         WRITTEN: {"": after["written_bytes"] - before["written_bytes"]},
         CALLS: count_calls(run, from_ns, until_ns),
     }

@@ -76,6 +76,8 @@ class Machine:
         """Sockets and pipes that the tracer has made, by their device and inode."""
         self.flags_changed = 0
         """Counts the calls that may have changed O_NONBLOCK or O_APPEND of a descriptor."""
+        self.pipe_writes = self.pipe_bytes = 0
+        """Count the writes to pipes and Unix sockets, while the node has several processes."""
         self.interfaces = -1
         """A real socket in the machine's network namespace, used for ioctl queries about its network interfaces."""
 

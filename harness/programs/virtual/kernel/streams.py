@@ -10,11 +10,12 @@ import fcntl
 import os
 import select
 import socket
+import stat
 import struct
 import termios
 from _socket import socket as RawSocket  # cheaper to make than socket.socket
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from socket import SO_RCVTIMEO, SO_SNDTIMEO
 
 from harness.programs.virtual.kernel.descriptors import (
@@ -45,6 +46,7 @@ class Stream(Description):
 
     _may_be_unreadable = True
     """Whether no read has been tried yet. One that always fails must not wait for the descriptor to become ready."""
+    _is_pipe: bool | None = None
 
     def blocks(self, thread: Thread, fd: int, flags: int) -> bool:
         """Whether a call with these MSG_ flags may wait. Afterwards, ``_flags`` is up to date."""
@@ -132,7 +134,16 @@ class Stream(Description):
             return connection.recv(size, PEEK | DONT_WAIT)
 
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
+        if len(thread.machine.processes) > 1 and self._carries_messages(thread, fd):
+            thread.machine.pipe_writes += 1
+            thread.machine.pipe_bytes += total(spans)
         return self._write_all(thread, fd, spans, flags) if self.blocks(thread, fd, flags) else None
+
+    def _carries_messages(self, thread: Thread, fd: int) -> bool:
+        if self._is_pipe is None:
+            with suppress(OSError), thread.process.borrowed(fd) as own_fd:  # the call is about to fail likewise
+                self._is_pipe = stat.S_ISFIFO(os.fstat(own_fd).st_mode)
+        return self.is_socket or bool(self._is_pipe)
 
     def _write_all(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Waiting:
         """A blocking write. The kernel takes what fits at once, and the tracer writes the rest as room appears."""

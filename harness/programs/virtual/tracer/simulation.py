@@ -700,6 +700,8 @@ class Simulation:
         return {
             "time_ns": self.scheduler.now,
             "written_bytes": sum(self.disk(node).counts["written_bytes"] for node in range(len(self.nodes))),
+            "pipe_writes": sum(machine.pipe_writes for machine in self.nodes),
+            "pipe_bytes": sum(machine.pipe_bytes for machine in self.nodes),
             "memory_bytes": sum(map(memory_used, self.nodes)),
         }
 
