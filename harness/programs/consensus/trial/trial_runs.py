@@ -25,6 +25,7 @@ from harness.programs.consensus.searches import STRATEGY
 from harness.programs.consensus.strategy.time_scale import TimeScale
 from harness.programs.consensus.system import load_hook
 from harness.programs.consensus.trial.pace import LATENCIES_PER_GAP, SCRIPT_INSTANCES, Observed, measure_pace
+from harness.programs.consensus.trial.start_errors import start_error
 from harness.programs.consensus.trial.unreached_addresses import failed_calls_hint
 from harness.record.log_lines import last_lines, reading_logs_once
 from harness.record.results import Results, Verdict, is_disagreement
@@ -246,7 +247,8 @@ class _Trial:
     def _silence_hint(self, calm: Observed) -> str:
         """The likely causes if nothing was learned, although nothing failed."""
         has_errors = any(request.error for request in calm.record.requests)
-        if calm.record.decisions or has_errors or self._has_crashed(calm) or self._is_broken(calm):
+        has_crashed = self._has_crashed(calm) or start_error(calm.case.logs)
+        if calm.record.decisions or has_errors or has_crashed or self._is_broken(calm):
             return ""
         patience = f"If your program needs over {calm.length_ns // SECOND} s for its first value, raise recovery_s."
         lines = [_LOAD_ADVICE.get(load_hook(self._system)), patience]
@@ -287,6 +289,8 @@ def _mistake(case: Case, results: Results) -> str:
     if crashes and not record.values.compared:
         crash = crashes[0].sentence.removeprefix(f"{crashes[0].anomaly}: ")
         return f"{crash}\n  Each agent starts in an empty directory, so its files need their full paths."
+    if not record.decisions and (error := start_error(case.logs)):
+        return f"no line matched `learned`, and {error}"
     for check in results.checks:
         is_on_patterns = check.name in _SAFETY_CHECKS
         has_no_input = check.coverage is not None and not check.coverage.checked
