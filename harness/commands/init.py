@@ -22,6 +22,18 @@ TEMPLATE = "my_store.py"
 SPECIFICATION_TEMPLATE = "hotel.py"
 PAXOS_TEMPLATE = "my_paxos.py"
 PAXOS_AGENTS = "agents.py"
+QUEUES_TEMPLATE = "queue_paxos.py"
+QUEUES_AGENTS = "queue_agents.py"
+PAXOS_MEMBERS = {
+    "roles, command": "which agents there are, and how each one starts",
+    "submit": "how a value reaches a proposer",
+    "learned": "the line that a learner prints for each decision",
+}
+QUEUES_MEMBERS = {
+    "command": "how the program starts",
+    "submit_line": "what to type to give it a value",
+    "learned, ...": "the lines that its agents print, with their names",
+}
 SUFFIXES = {"go": ".go", "node": ".mjs"}
 BUILD_S = 300
 CLIENT_COMMAND = """    def client_command(self, node, cluster):
@@ -49,6 +61,7 @@ class Client:
 
 EXAMPLES = {
     "Test your own Paxos, starting from a small one.": "torture init my_paxos.py --paxos",
+    "Start from a Multi-Paxos whose agents talk over Queues.": "torture init queue_paxos.py --queues",
     "Test a store or another server.": "torture init my_store.py",
     "Test a service with its own operations.": "torture init hotel.py --specification",
     "Take the nodes from a Compose file.": "torture init my_store.py --compose compose.yaml",
@@ -61,6 +74,9 @@ EXAMPLES = {
     "--specification", is_flag=True, help="Write a test of a booking service, with operations of its own, instead."
 )
 @click.option("--paxos", is_flag=True, help=f"Write a test of a small Paxos instead, and that Paxos as {PAXOS_AGENTS}.")
+@click.option(
+    "--queues", is_flag=True, help=f"Like --paxos, with a Multi-Paxos on multiprocessing's Queues as {QUEUES_AGENTS}."
+)
 @click.option(
     "--compose",
     type=PATH,
@@ -81,14 +97,17 @@ def command(
     specification: bool,
     as_json: bool,
     paxos: bool = False,
+    queues: bool = False,
     **compose_options: Any,
 ) -> int:
     """Write a system file, which says how to start your nodes and connect to them. As written, it runs a small
     replicated store in Python; put your own program in its place.
 
-    FILE is my_store.py by default, or my_paxos.py with --paxos.
+    FILE is my_store.py by default, my_paxos.py with --paxos, or queue_paxos.py with --queues.
     """
-    file = file or Path(PAXOS_TEMPLATE if paxos else TEMPLATE)
+    paxos = paxos or queues
+    template, agents = (QUEUES_TEMPLATE, QUEUES_AGENTS) if queues else (PAXOS_TEMPLATE, PAXOS_AGENTS)
+    file = file or Path(template if paxos else TEMPLATE)
     if file.suffix != ".py":
         file = file.with_name(f"{file.name}.py")
     if specification and (client or compose_options["compose"]):
@@ -97,13 +116,15 @@ def command(
             "write two files, and copy the specification into the other one"
         )
     if paxos and (specification or client or compose_options["compose"]):
-        raise UserError("--paxos writes a complete example; leave out --specification, --client and --compose")
+        raise UserError(
+            "--paxos and --queues write a complete example; leave out --specification, --client and --compose"
+        )
     compose = _translate(file.parent, **compose_options)
     client_file = file if client is None else file.with_name(f"{file.stem}_client{SUFFIXES[client]}")
     if specification:
         texts = {file: _example(SPECIFICATION_TEMPLATE).replace(SPECIFICATION_TEMPLATE, file.name)}
     elif paxos:
-        texts = _paxos_texts(file)
+        texts = _paxos_texts(file, template, agents)
     else:
         texts = _texts(file, client_file, compose)
     create_files(texts)
@@ -121,20 +142,19 @@ def command(
     if build:
         click.echo(f"  {build}")
     if paxos:
-        _print_paxos_steps(file)
+        _print_paxos_steps(file, QUEUES_MEMBERS if queues else PAXOS_MEMBERS)
     else:
         click.echo(f"  {run} --faults none     check the setup")
         click.echo(f"  {run}                   test it with faults for 30 s")
     return 0
 
 
-def _print_paxos_steps(file: Path) -> None:
+def _print_paxos_steps(file: Path, members: dict[str, str]) -> None:
     click.echo(f"  torture run --summary --system {shlex.quote(str(file))}")
     click.echo("That searches for a disagreement, and plots latency and availability.")
     click.echo(f"To test your own Paxos, edit these members in {file}:")
-    click.echo("  roles, command   which agents there are, and how each one starts")
-    click.echo("  submit           how a value reaches a proposer")
-    click.echo("  learned          the line that a learner prints for each decision")
+    for names, meaning in members.items():
+        click.echo(f"  {names:17}{meaning}")
 
 
 def _translate(
@@ -176,13 +196,10 @@ def _texts(file: Path, client_file: Path, compose: Compose | None) -> dict[Path,
     return {file: nodes + client, client_file: _example(f"client{client_file.suffix}")}
 
 
-def _paxos_texts(file: Path) -> dict[Path, str]:
-    if file.name == PAXOS_AGENTS:
-        raise UserError(f"the Paxos itself is written to {PAXOS_AGENTS}; choose another name, such as my_paxos.py")
-    return {
-        file: _example("own_paxos/my_paxos.py"),
-        file.with_name(PAXOS_AGENTS): _example(f"own_paxos/{PAXOS_AGENTS}"),
-    }
+def _paxos_texts(file: Path, template: str, agents: str) -> dict[Path, str]:
+    if file.name == agents:
+        raise UserError(f"the Paxos itself is written to {agents}; choose another name, such as {template}")
+    return {file: _example(f"own_paxos/{template}"), file.with_name(agents): _example(f"own_paxos/{agents}")}
 
 
 def _example(name: str) -> str:

@@ -27,6 +27,14 @@ def test_paxos_template_suggests_the_summary(tmp_path: Path) -> None:
     assert f"torture run --summary --system {path}\n" in result.output
 
 
+def test_queues_template_comes_with_its_program(tmp_path: Path) -> None:
+    path = tmp_path / "mine.py"
+    CliRunner().invoke(torture, ["init", "--queues", str(path)], standalone_mode=False)
+    *_, program = load(named(str(path))).command(None, None)
+    assert "Queue()" in program.read_text()
+    assert program.parent == tmp_path
+
+
 def test_existing_file_is_not_overwritten(tmp_path: Path) -> None:
     path = tmp_path / "mine.py"
     path.write_text("mine")
