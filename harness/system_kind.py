@@ -327,6 +327,10 @@ class SystemKind(ABC):
         """Who led when, for the plots, if the nodes neither trace it nor can be asked."""
         return ()
 
+    def inner_agents(self, case: Case) -> Mapping[str, set[int]]:
+        """For the plots: the name of each agent that the only node has started -> the ids of its processes."""
+        return {}
+
     def counts(self, case: Case) -> Mapping[str, object]:
         """Additional counts for results.json."""
         return {}

@@ -34,6 +34,8 @@ from harness.stored.plans import migrate
 from harness.text.lists import joined
 from harness.workloads.specified.calls import is_call
 from nemesis.faults.evidence import took_effect
+from nemesis.targets.agents import AGENTS
+from nemesis.targets.child_processes import HIT
 from reports.model import OUTCOMES, RunModel
 from reports.protocol import Protocol
 from reports.wording import shown
@@ -93,7 +95,24 @@ def load(directory: Path) -> RunModel:
         fault_rows=tuple(faults),
         commands={name: row for row, name in enumerate(operation_ids)},
     )
-    return _with_recovery_times(model)
+    return _with_inner_agents(_with_recovery_times(model))
+
+
+def _with_inner_agents(model: RunModel) -> RunModel:
+    """The record names only their node. It remains for the faults that have hit the whole program."""
+    if not model.inner_agents:
+        return model
+    faults = tuple(_on_agents(fault, model.agents_hit(fault.evidence)) for fault in model.faults)
+    targets = (name for fault in (*faults, *model.final_faults) for name in fault.targets)
+    return dataclasses.replace(model, faults=faults, agents=tuple(dict.fromkeys((*model.inner_agents, *targets))))
+
+
+def _on_agents(fault: FaultResult, agents: tuple[str, ...]) -> FaultResult:
+    if not agents:
+        return fault
+    evidence = {key: value for key, value in fault.evidence.items() if key not in (AGENTS, HIT, "process")}
+    evidence = {joined(agents) if key in fault.targets else key: value for key, value in evidence.items()}
+    return msgspec.structs.replace(fault, targets=agents, evidence=evidence)
 
 
 def _with_recovery_times(model: RunModel) -> RunModel:

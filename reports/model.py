@@ -8,7 +8,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -41,6 +41,8 @@ from harness.text.lists import joined
 from nemesis.faults import KINDS, custom
 from nemesis.plan import Plan
 from nemesis.plan.clockless_steps import STEP_NOTE
+from nemesis.targets.agents import AGENTS
+from nemesis.targets.child_processes import HIT
 from reports.figures.palette import DEVICE_COLOURS
 from reports.protocol import Protocol
 from reports.statistics import Floats, windowed_counts
@@ -265,6 +267,21 @@ class RunModel:
         with suppress(*DAMAGE_ERRORS):
             return self._case.own_outages if self._case else None
         return None
+
+    @cached_property
+    def inner_agents(self) -> Mapping[str, set[int]]:
+        """If the only node starts all agents: name -> process ids. They then take the place of nodes in ``faults``."""
+        with suppress(*DAMAGE_ERRORS):
+            return kind_for(self._case.plan).inner_agents(self._case) if self._case else {}
+        return {}
+
+    def agents_hit(self, evidence: Mapping[str, Any]) -> tuple[str, ...]:
+        """The ``inner_agents`` that a fault with this evidence has hit. Empty if it has hit whole nodes."""
+        if AGENTS in evidence:
+            return tuple(agent["name"] for agent in evidence[AGENTS])
+        pids = {str(child.get("pid")) for child in evidence.get(HIT, {}).values()}
+        pids.update(str(evidence.get("process")).split(","))
+        return tuple(name for name, own in self.inner_agents.items() if not pids.isdisjoint(map(str, own)))
 
     @cached_property
     def inferred_terms(self) -> list[Term]:

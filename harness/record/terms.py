@@ -6,7 +6,7 @@ from typing import NamedTuple
 class Term(NamedTuple):
     ballot: str
     leader: str
-    """The node; empty if the record does not show it."""
+    """The node, or an agent within the only node; empty if the record does not show it."""
     election_ns: int
     """The first promise of another ballot after the previous term's last choice. Without one, it is ``begin_ns``."""
     begin_ns: int

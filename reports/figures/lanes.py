@@ -56,7 +56,9 @@ def timeline_lanes(model: RunModel) -> list[Lane]:
 
 def node_lanes(model: RunModel) -> list[Lane]:
     """For each node, a row of its terms if it ever led, and as many rows as its overlapping faults need."""
-    names = [name for name, _ in members(model.typed_plan.cluster)] if model.typed_plan else list(model.agents)
+    names = list(model.agents)
+    if model.typed_plan and not model.inner_agents:
+        names = [name for name, _ in members(model.typed_plan.cluster)]
     faults = [fault for fault in model.all_faults if fault.begin_ns is not None]
     bars: dict[str, list[Bar]] = {name: [] for name in names}
     for fault in sorted(faults, key=lambda fault: (fault.begin_ns, fault.index)):
@@ -67,7 +69,7 @@ def node_lanes(model: RunModel) -> list[Lane]:
     if sum(len(_rows(own, max_rows, model.duration_ns)) for own in bars.values()) >= MAX_FAULT_ROWS:
         max_rows = max(1, MAX_LANES // len(bars))
     nameless = tuple(bar for bar in leaderships if not bar.targets and model.inferred_terms)
-    lanes = [Lane("unknown node", "leader", nameless)] if nameless else []
+    lanes = [Lane("unknown agent" if model.inner_agents else "unknown node", "leader", nameless)] if nameless else []
     for node in list(bars)[:MAX_NODES]:
         led = tuple(bar for bar in leaderships if node in bar.targets)
         if led:
@@ -82,7 +84,7 @@ def node_lanes(model: RunModel) -> list[Lane]:
 def nodes_hit(fault: FaultResult, names: Sequence[str]) -> list[str]:
     """A partition without a target is drawn on the nodes outside its largest side, or else on all."""
     if fault.targets:
-        return list(dict.fromkeys(target.partition(".")[0] for target in fault.targets))
+        return list(dict.fromkeys(one if one in names else one.partition(".")[0] for one in fault.targets))
     if fault.kind != "partition":
         return []
     *smaller, largest = sorted(fault.evidence.get("groups") or [()], key=len)
@@ -127,7 +129,9 @@ def _taken_down_ns(model: RunModel, nodes: Sequence[str], term: Period) -> int:
     """When a fault took the nodes down during their term, or else its end."""
     begin_ns, end_ns = term
     for fault, start_ns, _ in model.fault_spans(begin_ns, end_ns):
-        if start_ns > begin_ns and set(nodes) <= set(fault.targets) and takes_down(fault.kind):
+        is_whole_program = bool(model.inner_agents) and model.inner_agents.keys().isdisjoint(fault.targets)
+        is_hit = is_whole_program or set(nodes) <= set(fault.targets)
+        if start_ns > begin_ns and is_hit and takes_down(fault.kind):
             return start_ns
     return end_ns
 

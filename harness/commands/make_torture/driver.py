@@ -147,8 +147,10 @@ def _add_costs(outcome: Outcome, part: Part) -> None:
             if outages := model.availability.outages:
                 longest = max(outages, key=lambda outage: outage[1] - outage[0])
                 outcome.faults_of_outage = faults_around(model, longest)
-            if part.aims_at_leader:
-                outcome.leader_costs = leader_costs(model, RunResult(outcome.run).plan)
+            plan = RunResult(outcome.run).plan
+            has_leading_agent = bool(model.inner_agents) and any(fault.target == "leader" for fault in plan.faults)
+            if part.aims_at_leader or has_leading_agent:
+                outcome.leader_costs = leader_costs(model, plan)
         except Exception as error:
             outcome.warnings.append(f"the cost of the faults could not be measured: {type(error).__name__}: {error}")
 

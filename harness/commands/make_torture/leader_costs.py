@@ -95,7 +95,10 @@ def _badly_timed(model: RunModel, fault: FaultResult, period: Period) -> Miss | 
 
 
 def _leader_at(model: RunModel, time_ns: int) -> str | None:
-    """From the nodes' traces, and not from the nemesis, whose aim this checks. In a duel, the highest ballot leads."""
+    """From the nodes' traces or votes, and not from the nemesis, whose aim this checks. In a duel, the highest ballot leads."""
+    if model.inner_agents:
+        begun = [term.leader or None for term in model.inferred_terms if term.begin_ns <= time_ns]
+        return begun[-1] if begun else None
     terms = [term for term in traced_terms(model) if term.begin_ns <= time_ns <= term.end_ns]
     return max(terms, key=lambda term: term.ballot).agent if terms else None
 

@@ -117,6 +117,7 @@ def outcome_of_run(title: str, run: RunResult) -> Outcome:
         warnings=[*_excuse_warnings(results), *_log_warnings(results.fault_model, results.warnings)],
         run=run.directory,
         mutant=results.mutant,
+        fault_model=results.fault_model,
     )
     agreement = next((check for check in results.checks if check.name == "agreement"), None)
     if agreement is not None and agreement.verdict is Verdict.PASS:

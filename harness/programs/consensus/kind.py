@@ -30,7 +30,14 @@ lazy from harness.programs.consensus import (
     shrinking,
     system_mistakes,
 )
-lazy from harness.programs.consensus.checkers import crashed_agents, leaders, outages, registry, situations
+lazy from harness.programs.consensus.checkers import (
+    crashed_agents,
+    leaders,
+    named_agents,
+    outages,
+    registry,
+    situations,
+)
 lazy from harness.programs.consensus.checkers.demands import consensus_demands
 lazy from harness.programs.consensus.checkers.outage_witness import VoteWitness
 lazy from harness.programs.consensus.clients import submissions
@@ -117,7 +124,11 @@ class PrintsItsLog(AnyProgram):
         return consensus_demands(case)
 
     def terms(self, case: Case) -> Sequence[Term]:
-        return leaders.terms_of(case)
+        terms = leaders.terms_of(case)
+        return named_agents.with_leading_agents(case, terms) if self.inner_agents(case) else terms
+
+    def inner_agents(self, case: Case) -> Mapping[str, set[int]]:
+        return named_agents.agents_in(case)
 
     def counts(self, case: Case) -> Mapping[str, object]:
         return situations.counts(case)

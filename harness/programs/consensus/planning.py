@@ -33,11 +33,12 @@ from harness.systems.loading.hooks import client_roles, node_roles, other_sizes,
 from harness.systems.system import System, defines_digest
 from harness.workloads.extras import drawn_extras
 from nemesis.draws import choice, stream
-from nemesis.faults import KINDS
+from nemesis.faults import KINDS, Fault
 from nemesis.plan import MILLISECOND, SECOND, Pace, Plan
 from nemesis.recovery.removed_nodes import removing_actions
 from nemesis.strategies.explored import Progress
 from nemesis.tolerance.fault_model import FaultModel
+from nemesis.triggers.election_events import winner_events
 
 RATE = 20.0
 """Values a second in real time, and in plans that you write."""
@@ -148,7 +149,20 @@ def _with_varied_size(plan: Plan) -> Plan:
 def _real_time_plan(plan: Plan, model: FaultModel, asked: PlanOptions) -> Plan:
     duration_ns = asked.duration_ns or REAL_TIME_NS
     wanted = asked.kinds or sorted(kind for kind in model.kinds if KINDS[kind].device == "process")
-    return replace(plan, duration_ns=duration_ns, faults=one_by_one(model, wanted, plan.seed, duration_ns))
+    faults = one_by_one(model, wanted, plan.seed, duration_ns)
+    elections = winner_events(system_of(plan).log_events).values()
+    if model.is_one_program and any("agent" in re.compile(pattern).groupindex for pattern in elections):
+        faults = _first_at_leader(faults)
+    return replace(plan, duration_ns=duration_ns, faults=faults)
+
+
+def _first_at_leader(faults: tuple[Fault, ...]) -> tuple[Fault, ...]:
+    """Of each kind of fault on a random agent, the first hits the leader instead."""
+    firsts = {fault.kind: fault for fault in reversed(faults) if fault.process}
+    return tuple(
+        replace(fault, target="leader", process="", scenario="") if fault is firsts.get(fault.kind) else fault
+        for fault in faults
+    )
 
 
 def _search_plan(plan: Plan, model: FaultModel, asked: PlanOptions) -> Plan:

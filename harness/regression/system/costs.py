@@ -110,7 +110,7 @@ def measure_costs(bench: Bench, scenario_and_seed: tuple[str, int]) -> CostRun:
             rate = plan.workload.rate if has_only_stalled else 0
             return CostRun({}, results.violations[0].sentence, rule=rule, excessive_rate=rate)
         usage = results.environment.get("usage", ())
-        counts_pipes = plan.cluster.nodes == 1 and kind_for(plan).checks_printed_lines  # its agents are its processes
+        counts_pipes = kind_for(plan).has_inner_agents(plan.cluster)
         sample = costs_of(directory, *usage, counts_pipes=counts_pipes) if len(usage) == 2 else {}
         if len(usage) == 2 and not results.counts["operations"]:
             instances = sum(check.stats.get("compared", 0) for check in results.checks)

@@ -44,7 +44,9 @@ def moments(model: RunModel) -> tuple[Moment, ...]:
     """The run's events in time order. Empty for the built-in Paxos, whose report shows a trace instead."""
     if not model.is_black_box:
         return ()
-    events = [_Event(row.time_ns - model.started_ns, _event_text(row)) for row in model.fault_rows if _event_text(row)]
+    agents = {fault.index: fault.targets for fault in model.faults if model.inner_agents}
+    texts = ((row, _event_text(row, agents.get(row.fault) if row.is_planned else None)) for row in model.fault_rows)
+    events = [_Event(row.time_ns - model.started_ns, text) for row, text in texts if text]
     # A line belongs to the moment that is the first to end after it. The last group has the lines after the run.
     ends_ns = list(accumulate([*(event.time_ns for event in events), model.duration_ns + 1], max))
     groups = [_FirstLines() for _ in range(len(ends_ns) + 1)]
@@ -75,7 +77,7 @@ class _FirstLines:
         return Moment(event.time_ns, event.what, shown, left_out=self._count - len(shown))
 
 
-def _event_text(row: FaultEvent) -> str:
+def _event_text(row: FaultEvent, agents: tuple[str, ...] | None) -> str:
     """A few words for a fault, an exit or a new leader; empty for other notes."""
     who = joined(row.targets)
     if row.kind == "exit":
@@ -87,6 +89,6 @@ def _event_text(row: FaultEvent) -> str:
     if row.kind == "heal":
         return "all faults are healed"
     name = noun(row.kind) if row.is_planned else f"final {noun(row.kind)}"
-    if who:
+    if who := joined(agents or row.targets):
         name += f" of {who}"
     return f"{name} begins" if row.edge == "begin" else f"{name} ends"

@@ -1,0 +1,49 @@
+"""The agents of a program that starts them all itself, by the names that they print."""
+
+from collections.abc import Sequence
+
+from harness.checkers.case import Case
+from harness.programs.checks.facts import declared, note
+from harness.programs.consensus.checkers.printed_record import record_of
+from harness.record.terms import Term
+from nemesis.targets.agents import AGENTS
+from nemesis.triggers.election_events import winner_events
+from nemesis.triggers.printed_ballots import parts_of
+from nemesis.triggers.printed_steps import ACCEPTED, LEARNED, PROMISED
+
+
+def agents_in(case: Case) -> dict[str, set[int]]:
+    """Name -> the ids of its processes, as far as they are known. Empty if each agent is a node."""
+    record = record_of(case)
+    if len(record.declared.roles) > 1:
+        return {}
+    agents: dict[str, set[int]] = {}
+    for kind in (LEARNED, PROMISED, ACCEPTED):
+        for one in record.printed(kind):
+            if one.fields.agent and not one.open_group:
+                agents.setdefault(one.fields.agent, set()).update(filter(None, [one.line.pid]))
+    noted = note(case, AGENTS)
+    for name in noted.get("unmapped", ()):  # it is listed under the name of its Process
+        agents.pop(name, None)
+    for process in noted.get("processes", ()):
+        agents.setdefault(process["names"][0], set()).add(process["pid"])
+    return dict(sorted(agents.items(), key=lambda item: parts_of(item[0])))
+
+
+def with_leading_agents(case: Case, terms: Sequence[Term]) -> list[Term]:
+    """Name the agent that has logged its election for each term's ballot. A beaten candidate has no term.
+
+    If the pattern has no group ``ballot``, it must be the only one to do so between the election and the first choice.
+    """
+    patterns = winner_events(declared(case).log_events).values()
+    found = [(line.time_ns, match.groupdict()) for pattern in patterns for line, match in case.logs.search(pattern)]
+    elections = [(time_ns, groups["agent"], groups.get("ballot")) for time_ns, groups in found if groups.get("agent")]
+    by_ballot = {parts_of(ballot): agent for _, agent, ballot in elections if ballot}
+
+    def agent_of(term: Term) -> str:
+        if by_ballot:
+            return by_ballot.get(parts_of(term.ballot), "")
+        agents = {agent for time_ns, agent, _ in elections if term.election_ns <= time_ns <= term.chosen_ns[0]}
+        return agents.pop() if len(agents) == 1 else ""
+
+    return [term._replace(leader=agent_of(term)) for term in terms]
