@@ -76,10 +76,10 @@ class Instances:
                 named[MAX_NAMED:] = [f"{len(named) - MAX_NAMED} more"]
             return f"{self.name} was in the instances {joined(named)}.{self._about_second_vote()}"
         for first in self.firsts:
-            learner = f"{first.line.node} learned first, at {instant(first.line.time_ns)}"
+            learner = f"{first.author} learned first, at {instant(first.line.time_ns)}"
             return f"{self.name} was in instance {first.instance}, which {learner}."
         if rival := self._rival():
-            learned = f"{rival.line.node} learned `{log_text(rival.value)}` there at {instant(rival.line.time_ns)}"
+            learned = f"{rival.author} learned `{log_text(rival.value)}` there at {instant(rival.line.time_ns)}"
             return f"{self.name} was accepted in instance {rival.instance}, but {learned}."
         return "That call is in no instance." if self.early_acknowledgement and not self._ever else ""
 

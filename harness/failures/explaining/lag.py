@@ -85,7 +85,7 @@ class Lag:
         if first is None:
             return ""
         age = span(self._answered_ns - first.line.time_ns)
-        began = f"ballot {first.ballot}, which {first.line.node} promised first, had begun {age} before the answer"
+        began = f"ballot {first.ballot}, which {first.author} promised first, had begun {age} before the answer"
         return f" The leadership had changed since instance {due.instance}: {began}."
 
     def _ballots(self) -> str:

@@ -14,6 +14,7 @@ from harness.failures.explaining.subject import Subject
 from harness.record.log_lines import LogLine
 from harness.record.printed_text import captured, captured_numbers
 from harness.record.step_fields import StepReader
+from harness.system_kind import kind_for
 from harness.systems.loading.declared import groups
 from harness.systems.loading.from_plan import system_of
 
@@ -26,6 +27,12 @@ class Entry(NamedTuple):
     instance: str
     value: str
     ballot: str = ""
+    agent: str = ""
+    """Its printed name, if the only node starts all agents."""
+
+    @property
+    def author(self) -> str:
+        return f"agent {self.agent}" if self.agent else self.line.node
 
     @property
     def number(self) -> int:
@@ -125,10 +132,12 @@ class Learning:
         if not pattern or not isinstance(pattern, str):
             return
         reader = StepReader(re.compile(pattern))
+        plan = self._subject.plan
+        has_inner_agents = kind_for(plan).has_inner_agents(plan.cluster)
         for line, match in self._subject.run.grep(pattern):
-            _, instance, ballot, value = reader.fields(match)
+            agent, instance, ballot, value = reader.fields(match)
             if instance or ballot:
-                yield Entry(line, instance, value, ballot)
+                yield Entry(line, instance, value, ballot, agent if has_inner_agents else "")
 
     def _agreed(self) -> Iterator[Entry]:
         """The matches of the first ``agreement`` pattern whose values quote a key or a value of a client."""

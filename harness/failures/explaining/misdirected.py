@@ -55,7 +55,7 @@ def _names(scene: Scene, entry: Entry, op: Op) -> bool:
 def _described(scene: Scene, op: Op, vote: Entry, learned: Entry) -> Clues:
     name = operation_name(op.f)
     sentence = (
-        f"{vote.line.node} had accepted that {name} in instance {vote.instance} at {instant(vote.line.time_ns)}, "
+        f"{vote.author} had accepted that {name} in instance {vote.instance} at {instant(vote.line.time_ns)}, "
         f"but learned `{log_text(learned.value)}` there. It sent its reply to the {name} just after it had learned that."
     )
     lines = [scene.clue(DIRECT, vote.line), scene.with_stack(CERTAIN, learned.line), *reply_clue(scene, op)]

@@ -4,6 +4,8 @@ That node either had not got so far, or it had, and its state was wrong all the 
 through its jumps, as long as it was wrong before them.
 """
 
+from collections.abc import Iterator
+
 from harness.checkers.anomalies.mistake_kinds import Kind
 from harness.checkers.recording import Op
 from harness.failures.explaining.clues import CERTAIN, DIRECT, WEAK, Clues, State
@@ -23,6 +25,7 @@ from harness.failures.explaining.subject import words_in
 from harness.failures.explaining.trail import has_lost_copy
 from harness.failures.explaining.value_lines import line_clues, lines_with
 from harness.record.observations import Lifecycle, Message
+from harness.text.lists import joined
 from harness.text.plurals import plural
 from harness.text.times import instant
 from harness.workloads.specified.calls import operation_name
@@ -152,7 +155,7 @@ class _Follower:
         is_in_log = any(name in words_in(one.value) for one in self._scene.learning.firsts.values())
         if is_in_log and (other := other_before_reply(self._scene, answer)):
             self._say(
-                f"Just before its reply, {other.line.node} had learned instance {other.instance}, which is not that {name}."
+                f"Just before its reply, {other.author} had learned instance {other.instance}, which is not that {name}."
             )
             self._clues.lines.append(self._scene.with_stack(CERTAIN, other.line))
 
@@ -172,7 +175,7 @@ class _Follower:
         is_lost = is_disk_involved and has_lost_copy(scene, by_fault=not self._subject.is_about_values)
         self._clues.knows_copies = bool(instances.firsts) and not is_lost
         if due and is_behind:
-            other = "" if instances.firsts else f"{due.line.node} had learned instance {due.instance} before that call."
+            other = "" if instances.firsts else f"{due.author} had learned instance {due.instance} before that call."
             self._say(other, lag.sentence(due, instances.next_at(node, self._answered_ns)))
             self._clues.lines += [*lag.clues(due), *instances.vote_clues(node, self._answered_ns)]
             if permission := lag.permission(due):
@@ -244,9 +247,12 @@ class _Follower:
         if not learned:
             return
         what = plural(len(learned), "it", "each of them")
-        self._say(
-            f"{node} learned {what} itself, and then neither restarted nor installed a snapshot by {instant(until_ns)}."
-        )
+        if learned[0].agent:
+            self._say(*self._by_agents(learned, until_ns))
+        else:
+            self._say(
+                f"{node} learned {what} itself, and then neither restarted nor installed a snapshot by {instant(until_ns)}."
+            )
         self._clues.lines += [scene.with_stack(DIRECT, entry.line) for entry in (learned[0], learned[-1])]
         if self._is_missing:
             self._clues.lines += self._instances.previous_of_client(learned[0])
@@ -256,6 +262,17 @@ class _Follower:
             later = scene.logs.between(node, snapshot.time_ns, snapshot.time_ns + NEARBY_NS)
             reports = [line for line in later if not scene.logs.quotes_load(line)]
             self._clues.lines += [scene.clue(DIRECT, line) for line in reports[:1]]
+
+    def _by_agents(self, learned: list[Entry], until_ns: int) -> Iterator[str]:
+        """Within one program, the agent that has answered need not be one that has learned the call."""
+        for instance in dict.fromkeys(entry.instance for entry in learned):
+            authors = joined(list(dict.fromkeys(entry.author for entry in learned if entry.instance == instance)))
+            yield f"By {instant(until_ns)}, {authors} had learned instance {instance}."
+        answer = self._subject.answer
+        reply = self._subject.replies.get((answer.process, answer.seq)) if answer else None
+        pid = reply.message.pid if reply else 0
+        if sender := next((one.author for one in self._scene.learning.learned if pid and one.line.pid == pid), ""):
+            yield f"The answer came from {sender}."
 
     def _add_last_of_key(self, node: str, own: Entry, until_ns: int) -> None:
         """A later instance may have undone the call."""

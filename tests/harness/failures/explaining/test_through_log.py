@@ -69,6 +69,17 @@ def test_lost_value_leads_to_the_snapshot_that_replaced_its_instance(service, is
     assert any(node == "n1" and f"snapshot to `{service.file}`" in text for node, text in with_stacks(clues))
 
 
+def test_within_one_program_the_agent_that_learned_is_not_taken_for_the_one_that_answered(service):
+    old = service.write("r1")
+    service.write("r1")
+    service.read("n3", "r1", old)
+    scene = service.scene()
+    scene.learning.learned = [entry._replace(agent="beta") for entry in scene.learning.learned]
+    text = summary(follow_through_log(scene))
+    assert f"agent beta had learned instance {len(service.log)}" in text
+    assert "itself" not in text
+
+
 def test_own_snapshot_after_a_batch_of_entries_is_no_transfer(service):
     old = service.write("r1")
     service.write("r1", MAJORITY)
@@ -383,7 +394,10 @@ def test_dispute_shows_a_snapshot_that_ends_before_an_instance_that_the_agent_ha
     service.decide("r2", "other", learners=())
     service.learn("n3", state["at"] + 1)
     steps.append(step(service, "n3", instance, "second"))
-    prints = [Print("learned", SimpleNamespace(**one._asdict(), agent="n3", time_ns=one.line.time_ns)) for one in steps]
+    prints = [
+        Print("learned", SimpleNamespace(**one._replace(agent="n3")._asdict(), time_ns=one.line.time_ns))
+        for one in steps
+    ]
     dispute = Dispute(SimpleNamespace(declared=SimpleNamespace(roles=NODES)), str(instance), prints, prints)
     scene = service.scene("n3")
     setbacks = Setbacks(scene.subject, scene.evidence, dispute)
