@@ -21,6 +21,7 @@ FOLLOWED = {
     "bisect.md",
     "profile.md",
     "specify.md",
+    "queues.md",
     "test-an-application.md",
 }
 TESTED_ELSEWHERE = {"library.md", "operate-a-cluster.md", "check-a-history.md"}
@@ -72,6 +73,12 @@ def test_own_operations_from_the_template_to_a_finding(user):
 def test_application_from_its_installation_to_a_complete_table(user):
     # The environment borrows its libraries, but not their programs.
     follow("test-an-application.md", user, {"python -m": "--ignore-installed", "torture simulate": "--jobs 1"})
+
+
+@pytest.mark.nightly
+@pytest.mark.usefixtures("virtual_time")
+def test_agents_on_queues_from_the_package_to_a_test(user):
+    follow("queues.md", user)
 
 
 @pytest.mark.nightly

@@ -1,5 +1,6 @@
 """Whole runs of the Multi-Paxos on Queues that `torture init --queues` writes."""
 
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -8,9 +9,13 @@ from click.testing import CliRunner
 import harness
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.commands.cli import torture
+from harness.commands.make_torture.leader_costs import Cost, leader_costs
 from harness.errors import UserError
 from harness.regression.system.costs import IN_PIPES, MESSAGES, costs_of
+from reports.figures.lanes import node_lanes
+from reports.loading import load
 from tests.harness.programs.consensus.test_runs import edit
+from tests.journeys.tutorial import BLOCK, Tutorial
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")]
 
@@ -27,6 +32,44 @@ def example(tmp_path, monkeypatch):
 
 def run(*faults, duration="1s"):
     return harness.run("queue_paxos.py", backend="virtual", faults=list(faults), duration=duration, rate=10, seed=1)
+
+
+def on_leader(kind, at, duration):
+    return {"kind": kind, "target": "leader", "at": at, "duration": duration}
+
+
+def test_lanes_and_costs_name_the_agent_that_led():
+    done = run(on_leader("pause", "200ms", "600ms"), on_leader("kill", "1s", "forever"), duration="2s")
+    assert done.verdict == "PASS"
+    model = load(Path(done.directory))
+    first, second, *_, last = (match["agent"] for _, match in model.logs.search(r"(?P<agent>\w+) leads"))
+    lanes = node_lanes(model)
+    assert {lane.kind for lane in lanes} == {"alpha", "beta", "gamma"}
+    bars = sorted((bar.begin_ns, bar.kind, lane.kind) for lane in lanes for bar in lane.bars)
+    assert [bar[1:] for bar in bars] == [
+        ("leader", first),
+        ("pause", first),
+        ("leader", second),
+        ("kill", second),
+        ("leader", last),
+    ]
+    cost = leader_costs(model, done.plan)["kill"]
+    assert isinstance(cost, Cost)
+    assert (cost.node, cost.leader_at_end, cost.unserved) == (second, last, 0)
+    assert f"kill agent {second}" in done.results.faults[1].describe
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize(("timeout_s", "is_in_time"), [(0.2, True), (1.1, False)])
+def test_failover_test_of_the_guide_notices_a_slow_election(timeout_s, is_in_time):
+    edit(AGENTS, "ELECTION_TIMEOUT_S = 0.2", f"ELECTION_TIMEOUT_S = {timeout_s}")
+    blocks = BLOCK.finditer(Tutorial.read("queues.md", "guides").text)
+    defined = {}
+    exec(next(block["text"] for block in blocks if block["argument"] == "test_failover.py"), defined)
+    with nullcontext() if is_in_time else pytest.raises(AssertionError):
+        defined["test_each_request_is_decided_within_a_second_of_a_failover"](
+            lambda *system, **options: harness.run(*system, **options).results
+        )
 
 
 @pytest.mark.sampled
