@@ -12,6 +12,7 @@ from harness.commands.cli import torture
 from harness.commands.make_torture.leader_costs import Cost, leader_costs
 from harness.errors import UserError
 from harness.regression.system.costs import IN_PIPES, MESSAGES, costs_of
+from harness.runs.system_plan import PlanOptions, plan_for
 from reports.figures.lanes import node_lanes
 from reports.loading import load
 from tests.harness.programs.consensus.test_runs import edit
@@ -36,6 +37,13 @@ def run(*faults, duration="1s"):
 
 def on_leader(kind, at, duration):
     return {"kind": kind, "target": "leader", "at": at, "duration": duration}
+
+
+@pytest.mark.parametrize(("event", "expected"), [("elected", ["kill", "pause", "stutter"]), ("other", [])])
+def test_real_time_aims_each_kind_once_at_a_leader_that_can_be_known(event, expected):
+    edit("queue_paxos.py", '"elected"', repr(event))
+    plan = plan_for(PlanOptions("queue_paxos.py", seed=1))
+    assert sorted(fault.kind for fault in plan.faults if fault.target == "leader") == expected
 
 
 def test_lanes_and_costs_name_the_agent_that_led():
