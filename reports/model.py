@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import msgspec
 import numpy as np
 import numpy.typing as npt
-lazy import pandas as pd
+lazy import pandas
 
 from harness.checkers.case import Case
 from harness.checkers.recorded.availability import UNMEASURED, service_level_of
@@ -163,9 +163,9 @@ class RunModel:
         due_ns = np.array(unstarted_due_ns(self.fault_rows, healed_ns), np.int64) - self.started_ns
         if not len(due_ns):
             return started
-        unstarted = pd.DataFrame({"intended_ns": due_ns, "latency_ns": self.timeout_ns, "series": UNSTARTED})
+        unstarted = pandas.DataFrame({"intended_ns": due_ns, "latency_ns": self.timeout_ns, "series": UNSTARTED})
         unstarted = unstarted.assign(process=0, seq=0, f="", key="")
-        return pd.concat([started, unstarted]).sort_values("intended_ns", kind="stable", ignore_index=True)
+        return pandas.concat([started, unstarted]).sort_values("intended_ns", kind="stable", ignore_index=True)
 
     @cached_property
     def series_counts(self) -> Counter[str]:

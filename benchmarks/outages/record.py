@@ -14,6 +14,7 @@ from harness.paxos.backends.simulated.simulation import Simulation
 from harness.paxos.planning import real_time_tasks
 from harness.record.store import write_plan, write_rows
 from nemesis.plan import SECOND, Plan
+from nemesis.strategies import torture
 from paxos_impl.messages import AnyMessage, PreVote
 
 DURATION_NS = 50 * SECOND
@@ -26,6 +27,7 @@ ONLY_SIMULATED = ("told_", "sync_")
 def plan_of(seed: int) -> Plan:
     plan = real_time_tasks({"duration_ns": DURATION_NS})(seed).plan
     assert plan is not None
+    plan = torture.with_episodes_only(plan)
     return replace(plan, disk=replace(plan.disk, sync_blocks=True), settle_ns=SETTLE_NS, final_power_cut=False)
 
 

@@ -21,7 +21,6 @@ from harness.text.times import clock
 
 if TYPE_CHECKING:  # a dataclass would load a lazy import of a field's type
     from rich.console import RenderableType
-    from rich.text import Text
 
     from harness.api.listener import Work
     from harness.runs.progress import Status

@@ -146,7 +146,7 @@ def test_error_quotes_the_campaign_because_its_directory_may_be_temporary(tmp_pa
 def test_ablation_replaces_only_names_that_exist(mechanism):
     """After a renaming, it would otherwise change nothing, and the mechanism would seem useless."""
     for name, code in ABLATIONS[mechanism].items():
-        source = (ROOT / "nemesis" / name).read_text()
+        source = (ROOT / name).read_text()
         replaced = re.findall(r"def \w+\(|[A-Z_]{2,}", code)
         assert replaced
         assert [word for word in replaced if word not in source] == []
@@ -154,7 +154,9 @@ def test_ablation_replaces_only_names_that_exist(mechanism):
 
 @pytest.mark.slow
 def test_ablated_copy_is_what_a_process_imports(tmp_path, monkeypatch):
-    monkeypatch.setattr("benchmarks.search.ablations.SOURCE", ["nemesis"])  # the other packages are not changed
+    monkeypatch.setattr(
+        "benchmarks.search.ablations.SOURCE", ["harness", "nemesis"]
+    )  # the other packages are not changed
     tree = copy_without(ROOT, ABLATIONS, tmp_path)
     code = "from harness.programs.servers.storm.scheduler import ONLY_ON_REQUEST as off, compose; print(*sorted(off))"
     environment = os.environ | {"PYTHONPATH": f"{tree}:{ROOT}"}

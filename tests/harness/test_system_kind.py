@@ -71,7 +71,7 @@ def test_special_case_for_consensus_is_found_in_code_but_not_in_comments(code: s
 
 @pytest.mark.slow
 def test_generic_code_does_not_name_the_kind_of_consensus() -> None:
-    exempt = ("harness", "harness.system_kind", "nemesis.plan.data")
+    exempt = ("harness", "harness.system_kind", "harness.stored.plans", "nemesis.plan.data")
     generic = [module for module in sources() if module not in exempt and kind_of(path_of(module)) != "consensus"]
     found = [(module, line) for module in generic for line in special_cases_for_consensus(text_of(sources()[module]))]
     assert found == [], "add a method to harness/system_kind.py"

@@ -45,7 +45,7 @@ def extended(tmp_path: Path) -> Path:
         text = (tmp_path / name).read_text(encoding="utf-8")
         after, count = re.subn(rf"\b{known}(?=,\)?$|$)", f"{known}, {new}", text, flags=re.MULTILINE)
         if "_MODULES" in text:
-            after, count = re.subn(f'"{known}"', f'"{known}", "{new}"', text)
+            after, count = re.subn(f'"{known}",', f'"{known}", "{new}",', text)
         assert count == (1 if "_MODULES" in text else 2), "one list, and otherwise also one import"
         (tmp_path / name).write_text(after, encoding="utf-8")
     return tmp_path
