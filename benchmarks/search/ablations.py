@@ -37,7 +37,7 @@ ABLATIONS = {
     "interleaving": {"nemesis/search_memory/kinds.py": "ONLY_ON_REQUEST |= {INTERLEAVE}"},
     "surges": {
         "nemesis/search_memory/kinds.py": "ONLY_ON_REQUEST |= {'surge'}",
-        "harness/programs/servers/storm/__init__.py": "LIGHT_RATES = VIRTUAL_RATES; FEW_CLIENTS = CLIENTS",
+        "nemesis/strategies/loads.py": "LIGHT_RATES = VIRTUAL_RATES; FEW_CLIENTS = CLIENTS",
     },
 }
 """Mechanism -> a file -> the code to append to it."""
