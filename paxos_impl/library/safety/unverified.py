@@ -141,11 +141,24 @@ def execute_reordered(
     return in_fork(reordered, Fingerprint)
 
 
+class _Stranger:
+    """Takes a member's place in a hash table."""
+
+    def __init__(self, member: object) -> None:
+        self._hash = hash(member)
+
+    def __hash__(self) -> int:
+        return self._hash
+
+    def __eq__(self, other: object) -> bool:
+        return self is other
+
+
 def _reorder(members: set[Any]) -> None:
-    """Strangers push the members to other places in the hash table."""
+    """Strangers push the first two members to other places in the hash table."""
     order = list(members)
     for attempt in range(1, _ATTEMPTS):
-        strangers = [object() for _ in range(attempt * 8)]
+        strangers = [_Stranger(member) for member in order[:2] for _ in range(attempt * 10)]
         members.clear()
         members.update(strangers, reversed(order))
         for stranger in strangers:

@@ -3,6 +3,7 @@
 import copy
 import importlib
 import os
+import random
 import socket
 import subprocess
 import sys
@@ -17,6 +18,7 @@ from paxos_impl.library.safety.parts import make_parts
 from paxos_impl.library.safety.replay import try_replay
 from paxos_impl.library.safety.snapshots import CheckedSnapshots
 from paxos_impl.library.safety.state_sums import StateSums
+from paxos_impl.library.safety.unverified import _reorder
 from paxos_impl.library.stores import HistoryDiffers
 from tests.paxos_impl.library.safety.nodes import Nodes, Till, edited, examine_in_a_millisecond
 
@@ -172,6 +174,17 @@ def test_command_that_cannot_be_repeated_is_refused(project, monkeypatch, body):
     project.write("", body)
     refusals = project.refusals(project.crash_after_a_sale(has_snapshot=True))
     assert ["another value" in refusal for refusal in refusals.values()] == [True] * 3
+
+
+@pytest.mark.parametrize("size", [2, 3, 8, 50])
+def test_reordered_set_has_another_first_member_whatever_the_hashes(size):
+    generator = random.Random(size)
+    for _ in range(200):
+        members = {generator.getrandbits(60) for _ in range(size)}
+        before = list(members)
+        _reorder(members)
+        assert members == set(before)
+        assert next(iter(members)) != before[0]
 
 
 @pytest.mark.slow
