@@ -119,11 +119,15 @@ def _with_doubt(checks: list[CheckResult], demand: Demand, why: str) -> list[Che
     return [*checks, CheckResult(demand.checks[0], Verdict.INCONCLUSIVE, why)]
 
 
+def _had_no_input(check: CheckResult) -> bool:
+    return check.coverage is not None and not check.coverage.total
+
+
 def why_inconclusive(decision: Decision) -> str:
     """The unchecked properties, and the first cause. Empty if the verdict is another."""
     if decision.verdict is not Verdict.INCONCLUSIVE:
         return ""
-    doubtful = list(filter(_prevents_pass, decision.checks))
+    doubtful = sorted(filter(_prevents_pass, decision.checks), key=_had_no_input)  # that follows from other doubts
     excuse = voiding(excuse for check in doubtful for excuse in check.excused)  # it is why the checks saw too little
     cause = (excuse.example if excuse else doubtful[0].summary).rstrip(".")
     if names := [result.name.value for result in decision.properties if result.status is Status.UNCHECKED]:

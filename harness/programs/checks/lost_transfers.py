@@ -42,6 +42,8 @@ class _Finding(NamedTuple):
     text: str
     proof: tuple[Call, ...]
     is_doubtful: bool = False
+    had_funds: bool = False
+    """Whether the balances prove that the transfers could not be skipped for lack of funds."""
 
 
 def disruptions(case: Case) -> list[Disruption]:
@@ -72,8 +74,8 @@ def find_lost(
     finding = _standstill(reads, final_reads, transfers) or _mismatch(whole_run, periods, accounts)
     if finding is None:
         return [], _coverage(periods, total)
-    if _may_skip_silently(calls, reads, attempts):
-        advice = "if the bank skips a transfer for lack of funds, let the client return False"
+    if not finding.had_funds and _may_skip_silently(calls, reads, attempts):
+        advice = "if the bank skips a transfer for lack of funds, let the client return False or raise Refused"
         return [], Coverage(0, total, UNIT, why=f"{finding.text}; {advice}")
     if finding.is_doubtful:
         doubt = "either a transfer was lost, or older ones with an unknown outcome took effect many seconds late"
@@ -112,7 +114,8 @@ def _standstill(reads: list[Read], final_reads: list[Read], transfers: list[Tran
     if min(len(ignored), reads_since) < STANDSTILL or not any(net_effects):
         return None
     text = f"{len(ignored):,} acknowledged transfers changed no balance: every read returned {last.held}, to the end"
-    return _Finding(text, (first.call, ignored[0].call, last.call))
+    affordable = sum(last.held[str(one.call.value[0])] >= one.call.value[2] for one in ignored if any(one.effect))
+    return _Finding(text, (first.call, ignored[0].call, last.call), had_funds=affordable >= STANDSTILL)
 
 
 def _why_unusable(attempts: list[Call], reads: list[Read], final_reads: list[Read]) -> str:
