@@ -15,7 +15,7 @@ from nemesis.suggest import did_you_mean
 from nemesis.targets import resolve
 from nemesis.triggers.printed_steps import ACCEPTED, PROMISED
 
-AGENTS = "agents"
+AGENTS = "own_agents"
 """The evidence key that lists the agents which a fault has hit. Also the kind of the note that lists them all."""
 NAMED = "agent:"
 

@@ -20,7 +20,7 @@ Phrase = Callable[[Any], str]
 
 _BOOKKEEPING = frozenset((
     "agents", "armed", "cpu", "ended", "hogs", "links", "met", "ms", "paused_before", "peer", "pid", "pinned", "process",
-    "raised", "seen_stopped", "so_far", "stutterer_pid", "taken_by", "thread", "total_ms",
+    "own_agents", "raised", "seen_stopped", "so_far", "stutterer_pid", "taken_by", "thread", "total_ms",
 ))  # fmt: skip
 _STATES = {"gone": "was down", "stopped": "was seen stopped", "running": "ran again", "sleeping": "ran again"}
 

@@ -63,7 +63,7 @@ def learners_during_fault(result):
 
 
 def agents_hit(result):
-    return [agent["name"] for fault in result.results.faults for agent in fault.evidence.get("agents", ())]
+    return [agent["name"] for fault in result.results.faults for agent in fault.evidence.get("own_agents", ())]
 
 
 def test_pause_stops_only_the_named_agent():

@@ -239,8 +239,8 @@ def test_others_must_do_without_an_agent_only_if_one_has_its_role(run, agents, e
     for number in range(values):
         run.log(11, f"submitting b{number}")
     run.fault("kill", "n1", 3, 3)
-    run.rows[-2].evidence.update({HIT: {"n1": {"pid": 1}}, "agents": [{"name": "agent1", "pid": 1}]})
-    run.note(31, "agents", processes=agents, unmapped=[])
+    run.rows[-2].evidence.update({HIT: {"n1": {"pid": 1}}, "own_agents": [{"name": "agent1", "pid": 1}]})
+    run.note(31, "own_agents", processes=agents, unmapped=[])
     assert run.verdict(PROGRESS) == (expected if values > 1 else Verdict.INCONCLUSIVE)
 
 
