@@ -146,7 +146,7 @@ def write_output_with_backup(path: Path, data: bytes) -> list[str]:
 def write_generated(path: Path, data: bytes, looks_generated: Mark, option: str) -> list[str]:
     """Write a file that users may also write by hand, or edit. Raises NotReplaced or OSError.
 
-    An unlisted file that looks generated may be from an earlier release or be edited, so it gets a backup.
+    An unlisted file that looks generated may have lost its list or be edited, so it gets a backup.
     """
     if _is_foreign(path):
         claim_marked(path, looks_generated, option)

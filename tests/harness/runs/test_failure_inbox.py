@@ -103,7 +103,7 @@ SELF_REPORTERS = {
     "api/running.py": "the run is the command's result",
     "campaigns/tasks.py": "the campaign gets its row",
     "programs/servers/crash_images/scheduling/job.py": "likewise",
-    "consensus/trial/trial_runs.py": "it delivers the run once a mistake in the system file is ruled out",
+    "programs/consensus/trial/trial_runs.py": "it delivers the run once a mistake in the system file is ruled out",
     "programs/servers/specifications/preflight/check.py": "likewise",
 }
 EXECUTORS = {
@@ -111,11 +111,11 @@ EXECUTORS = {
     "api/explaining.py": "the run is made in the store",
     "api/running.py": "the run is the command's result",
     "commands/maelstrom_run.py": "likewise",
-    "consensus/trial/trial_runs.py": "prepare() has an inbox",
+    "programs/consensus/trial/trial_runs.py": "prepare() has an inbox",
     "programs/servers/specifications/preflight/check.py": "likewise",
     "failures/explaining/replayer.py": "a campaign and rerunning() have an inbox",
     "failures/reproducing/recorded_runner.py": "a campaign, shrink, retest and bisect have one; a replay has its plan",
-    "profiling/cell_run.py": "the profile keeps the run, and fails",
+    "campaigns/profiling/cell_run.py": "the profile keeps the run, and fails",
     "regression/gate.py": "it records a broken run in the store",
     "regression/measure.py": "the gate records a broken plan again",
     "regression/system/runs.py": "it raises Violated",

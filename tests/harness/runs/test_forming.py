@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from harness.api.preparing import Preparation
 from harness.api.running import _single
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.campaigns.tasks import Task
@@ -107,6 +108,6 @@ def test_cluster_that_never_formed_warns_once_and_counts_from_its_first_start(tm
         pytest.skip(why)
     plan = plan_with(tmp_path, KILL, "fragile")
     terminal = Terminal(quiet=True)
-    result = _single(Task("", plan.seed, plan=plan), "virtual", tmp_path / "store", terminal)
+    result = _single(Task("", plan.seed, plan=plan), "virtual", tmp_path / "store", terminal, Preparation())
     assert sum("no operations" in warning for warning in terminal.warnings) == 1
     assert result.results.violations[0].events[0]["time_ns"] >= 0

@@ -15,8 +15,6 @@ NOTES_OF_SYSTEM_ONLY = {
     "not_formed.NOTE": "the checks of the log judge a cluster that does not form",
     "'workload'": "the note `consensus` takes its place",
     "'nobody_served'": "submitted values get no answers, and `progress` reads its logs instead",
-    "'consumers'": "it needs clients",
-    "'slow_consumers'": "it needs clients",
     "'last_reads'": "it needs clients",
 }
 CHECKS_OF_SYSTEM_ONLY = {

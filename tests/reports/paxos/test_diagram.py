@@ -1,5 +1,6 @@
 """The counterexample: which steps are shown, what each means, and which rule the trace shows to be broken."""
 
+import dataclasses
 from collections.abc import Callable
 from pathlib import Path
 
@@ -177,7 +178,7 @@ def test_diagram_size_is_limited(make_run: MakeRun) -> None:
     end_ns = model.started_ns + model.duration_ns
     more = [AgentEvent(end_ns - 500 + number, "accepted", (9 + number, 0), 17, A) for number in range(200)]
     files = [*model.protocol.files, (("a0", 1), AgentEvents(more))]
-    crowded = RunModel(**{**vars(model), "protocol": Protocol(files, model.started_ns)})
+    crowded = dataclasses.replace(model, protocol=Protocol(files, model.started_ns))
     found = diagram(crowded, _violation(model))
     assert found is not None
     assert len(_events(found)) <= MAX_STEPS
