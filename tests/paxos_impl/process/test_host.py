@@ -67,6 +67,7 @@ class Alone:
         self._thread = threading.Thread(
             target=lambda: setattr(self, "code", run(config, mailbox, directory, self.recorder))
         )
+        threading.stack_size(0)  # a test of the clients may have left a smaller one for all new threads
         self._thread.start()
         self.session = self.ask(Command(CLIENT, 0, 0, "open", "")).result
 
