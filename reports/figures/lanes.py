@@ -69,7 +69,8 @@ def node_lanes(model: RunModel) -> list[Lane]:
     if sum(len(_rows(own, max_rows, model.duration_ns)) for own in bars.values()) >= MAX_FAULT_ROWS:
         max_rows = max(1, MAX_LANES // len(bars))
     nameless = tuple(bar for bar in leaderships if not bar.targets and model.inferred_terms)
-    lanes = [Lane("unknown agent" if model.inner_agents else "unknown node", "leader", nameless)] if nameless else []
+    unknown = "unknown agent" if model.inner_agents else "unknown node"
+    lanes = [Lane(unknown, "leader", nameless)] if nameless else []
     for node in list(bars)[:MAX_NODES]:
         led = tuple(bar for bar in leaderships if node in bar.targets)
         if led:
