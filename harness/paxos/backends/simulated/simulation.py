@@ -189,6 +189,8 @@ class Simulation:
         missing_ns = time_to_settle_ns(self.plan) - self.plan.settle_ns
         if missing_ns <= 0:
             return
+        if any(not process.up and not process.crashed.startswith("disk") for process in self.processes):
+            self.loop.run_until(self.loop.now_ns + missing_ns)  # it may still be starting
         target = max([furthest, *self.observer.ledger.log])
         if set(self._applied().values()) != {target}:
             self._await_convergence(target, self.loop.now_ns + time_to_settle_ns(self.plan))

@@ -6,7 +6,8 @@ from msgspec.structs import replace
 from harness.paxos.backends.simulated.simulation import simulate
 from harness.paxos.runners import SimulatorRunner
 from harness.paxos.simulated_run import write_simulated_run
-from nemesis.plan import MILLISECOND, Network
+from nemesis.faults import Fault
+from nemesis.plan import MILLISECOND, Cluster, Network, Plan
 from nemesis.strategies import generate
 
 pytestmark = pytest.mark.sampled
@@ -28,6 +29,13 @@ def overloaded(seed):
 @pytest.mark.parametrize("seed", [0, 4, 9, 12, 13])
 def test_correct_cluster_does_not_fail_for_lack_of_time(seed, settle_ms):
     assert simulate(hasty(seed, settle_ms)).violations == []
+
+
+def test_acceptor_that_the_last_heal_restarts_gets_time_to_start():
+    kill = Fault("kill", "agent:a2", 100 * MILLISECOND, duration_ns=-1)
+    cluster = Cluster("classic", proposers=2, acceptors=3, learners=2)
+    plan = Plan(cluster=cluster, faults=(kill,), duration_ns=500 * MILLISECOND, heal="majority", final_power_cut=False)
+    assert simulate(replace(plan, settle_ns=0)).violations == []
 
 
 @pytest.mark.parametrize("seed", range(10))
