@@ -206,7 +206,8 @@ def check_end_of_run(case: Case, compared_slots: int, steps: int) -> Ending:
 
     The counts are the evidence of the oracles, which take the place of some checks.
     """
-    checks = CHECKS if case.plan.cluster.reads == "log" else (*CHECKS, linearizable.check)
+    needs_model = case.plan.cluster.reads != "log" and any(call.type == "ok" for call in case.calls)
+    checks = (*CHECKS, linearizable.check) if needs_model else CHECKS
     results = [derive_verdict(check(case)) for check in checks]
     violations = [violation for result in results for violation in result.violations] + problems_as_violations(case)
     if violations:
