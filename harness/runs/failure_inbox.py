@@ -4,11 +4,12 @@ A trial, a shrink, a measurement or an explanation runs plans in a scratch direc
 So ``execute`` delivers every failed run to the current inbox, and the command that opened the inbox reports what arrives.
 The inbox is a directory, which forked workers inherit. A delivery therefore survives a worker that is killed at a deadline.
 
-Only three kinds of failed run are not delivered:
+Only four kinds of failed run are not delivered:
 
 * The caller reports the run itself: ``reported_by_caller``.
 * It shows only the failure that the caller is reproducing: ``expecting``.
 * An earlier delivery has all of its symptoms.
+* It may have seen another build, and so is discarded and repeated: ``holding_back``.
 """
 
 import os
@@ -54,9 +55,15 @@ class FailedRun(NamedTuple):
         return all(_is_reproduction(symptoms, failure.symptom) for failure in self.failures)
 
 
+class _Hold(NamedTuple):
+    is_in_doubt: Callable[[], bool]
+    runs: list[FailedRun]
+
+
 class Inbox(NamedTuple):
     directory: Path
     expectations: tuple[IsExpected, ...] = ()
+    hold: _Hold | None = None
 
     def wants(self, failures: Iterable[Failure]) -> bool:
         unexpected = [one for one in failures if not any(expects(one.symptom) for expects in self.expectations)]
@@ -64,6 +71,9 @@ class Inbox(NamedTuple):
 
     def put(self, run: FailedRun) -> None:
         """The symptoms are written last, so that an interrupted delivery does not keep out the next."""
+        if self.hold is not None and self.hold.is_in_doubt():
+            self.hold.runs.append(run)
+            return
         name = f"{time.time_ns()}-{os.getpid()}"
         symptoms = [failure.symptom for failure in run.failures]
         write_atomically(self.directory / f"{name}{_RUN}", pickle.dumps(run))
@@ -150,6 +160,12 @@ def expecting(is_expected: IsExpected) -> AbstractContextManager[None]:
 def reproducing(*symptoms: Symptom) -> AbstractContextManager[None]:
     """Expect the failures that count as a reproduction of these, which the caller has reported already."""
     return expecting(partial(_is_reproduction, symptoms))
+
+
+def holding_back(runs: list[FailedRun], is_in_doubt: Callable[[], bool]) -> AbstractContextManager[None]:
+    """A run of the block that ends while ``is_in_doubt`` is added to ``runs`` instead. ``forward`` those that count."""
+    inbox = _current.get()
+    return _using(inbox and inbox._replace(hold=_Hold(is_in_doubt, runs)))
 
 
 # -- for those who report

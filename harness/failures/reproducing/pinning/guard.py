@@ -16,12 +16,13 @@ from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
-from harness.backends.restored_files import RESTORATION, Original, Restoration
+from harness.backends.restored_files import RESTORATION, Original, Restoration, links_and_target
 from harness.errors import BuildChanged, Disturbed
 from harness.failures.reproducing.pinning.hook_files import reading_pinned_files
 from harness.failures.reproducing.pinning.pins import OWN_CODE, PinList, Pins, Stamp, changed_ns, stamp_of
 from harness.failures.reproducing.runner import Attempt, discard_record
 from harness.record.results import Verdict
+from harness.runs.failure_inbox import FailedRun, forward, holding_back
 from harness.runs.opened_files import SOUGHT
 
 TRIES = 5
@@ -53,13 +54,16 @@ def pinned_attempt(pins: Pins, attempt: Callable[[], Attempt], latest: dict[str,
         try:
             result = run.execute(attempt)
         except Exception as error:  # such as a node that does not start, because it is half built
-            if isinstance(error, Disturbed) or not (
-                changed := run.changed_files(has_passed=False, is_first=number == 0)
-            ):
+            if isinstance(error, Disturbed):
+                raise
+            changed = run.changed_files(has_passed=False, is_first=number == 0)
+            if not changed:
+                run.deliver_held_failures()
                 raise
         else:
             changed = run.changed_files(has_passed=result.verdict is Verdict.PASS, is_first=number == 0)
             if not changed:
+                run.deliver_held_failures()
                 return result
         latest.clear()
         if result is not None:
@@ -100,6 +104,7 @@ class _GuardedRun:
         self._protected: set[str] = set()
         """The files of which the run has seen the copies from start to end."""
         self._imported: set[str] = set()
+        self._held_failures: list[FailedRun] = []
         pins = self.pins.pins
         watched = self._used_files(with_own_code=self._is_own_code_due())
         self._stamps = {path: latest.pop(path, ()) or stamp_of(path) for path in watched}
@@ -130,7 +135,25 @@ class _GuardedRun:
                 self._restore(files, stack)
             stack.callback(SOUGHT.reset, SOUGHT.set(self._sought))
             stack.enter_context(reading_pinned_files(self.pins, files, self._sought))
+            stack.enter_context(holding_back(self._held_failures, self._is_any_file_touched))
             return attempt()
+
+    def _is_any_file_touched(self) -> bool:
+        """Whether a failure must wait for ``changed_files``. Others do not, because a deadline may kill this process."""
+        opened = {path for name in self._sought for path in links_and_target(name, {})}
+        return any(map(self._is_touched, opened.union(self._used_files(with_own_code=True))))
+
+    def _is_touched(self, path: str) -> bool:
+        stamp = stamp_of(path)
+        if pin := self.pins.pins.get(path):
+            return not pin.matches(stamp)
+        return bool(stamp) and changed_ns(stamp) >= self._began_ns
+
+    def deliver_held_failures(self) -> None:
+        try:
+            forward(self._held_failures)
+        except OSError as error:
+            raise Disturbed(f"a failed run could not be kept: {error}") from error
 
     def _files_to_restore(self) -> dict[str, Original]:
         pins = self.pins.pins

@@ -14,6 +14,7 @@ from harness.backends.restored_files import RESTORATION, Original, as_restored, 
 from harness.campaigns.campaign import run_campaign
 from harness.campaigns.tasks import Task
 from harness.errors import BuildChanged, Disturbed, UserError
+from harness.failures.findings.symptoms import Failure
 from harness.failures.reproducing.pinning import guard, own_code
 from harness.failures.reproducing.pinning import pins as pins_module
 from harness.failures.reproducing.pinning.guard import pinned_attempt
@@ -23,8 +24,11 @@ from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import Attempt
 from harness.record.redaction.secret_files import likely_secret_files, secrets_in_files
 from harness.record.results import Verdict
+from harness.runs.failure_inbox import deliver, open_inbox
 from harness.runs.opened_files import SOUGHT, opened_files
 from harness.stored.plans import load_plan
+from nemesis.plan import Plan
+from nemesis.plan.reproducer import Symptom
 from tests.harness.failures.reproducing.bug_model import BugModel, plan_of
 
 SERVER = """
@@ -142,6 +146,61 @@ def test_run_during_a_change_is_repeated_with_the_copy(tmp_path, project, change
     program.during_runs = [lambda: program.file.write_text("newest")]
     assert pinned_attempt(pins, program).sentence == "old"
     assert program.runs == 3
+
+
+def delivering(program):
+    """Like ``execute``, it delivers its failure before it returns. The rule is the text that it has seen."""
+
+    def attempt():
+        result = program()
+        deliver(Plan(), [Failure(Symptom(result.sentence, result.sentence), "")])
+        return result
+
+    return attempt
+
+
+def delivered_rules(inbox):
+    return [run.failures[0].symptom.rule for run in inbox.take()]
+
+
+@pytest.mark.parametrize("is_spare", [False, True])
+def test_failure_of_another_build_is_not_delivered(tmp_path, project, is_spare):
+    program = Program(project / "template")
+    pins = pin(tmp_path, spares=[project]) if is_spare else pin(tmp_path, program.file)
+    program.during_runs = [lambda: program.file.write_text("broken")]
+    with open_inbox() as inbox:
+        pinned_attempt(pins, delivering(program))
+        assert delivered_rules(inbox) == ["old"]
+
+
+def test_failure_of_untouched_build_is_delivered_before_the_attempt_ends(tmp_path, project):
+    """An explanation is one attempt with many runs, and a deadline may kill it."""
+    program = Program(project / "template")
+    pins = pin(tmp_path, program.file, spares=[project])
+    (project / "pinned_port.py").write_text("no run opens this file")
+
+    def attempt():
+        result = delivering(program)()
+        assert delivered_rules(inbox) == ["old"]
+        return result
+
+    with open_inbox() as inbox:
+        pinned_attempt(pins, attempt)
+
+
+def test_failure_of_restored_build_is_delivered_although_the_attempt_raises(tmp_path, project):
+    program = Program(project / "template")
+    pins = pin(tmp_path, program.file)
+    program.file.write_text("broken")
+
+    def attempt():
+        delivering(program)()
+        raise UserError("a later replay cannot start")
+
+    with open_inbox() as inbox:
+        with pytest.raises(UserError):
+            pinned_attempt(pins, attempt)
+        assert delivered_rules(inbox) == ["old"]
 
 
 def test_search_for_secrets_does_not_make_a_file_part_of_the_build(tmp_path, project):
