@@ -167,7 +167,7 @@ ROWS = (
     Row("run-real-time", "operations a second", 20, 200, _real_time, CLI),
     Row("run-in-process-duration", "seconds", 1, 3, _in_process_duration, CLI),
     Row("run-in-process-nodes", "nodes", 1, 1, _in_process_nodes, CLI),
-    Row("run-in-process-restarts", "restarts", 1, 100, _in_process_restarts, CLI),
+    Row("run-in-process-restarts", "restarts", 1, 150, _in_process_restarts, CLI),
     Row("run-in-process-threads", "threads", 1, 3000, _crowd_of("threads"), CLI),
     Row("run-in-process-connections", "connections", 1, 2500, _crowd_of("connections"), CLI),
     Row("run-in-process-watched", "descriptors", 1, 2500, _crowd_of("watched"), CLI),

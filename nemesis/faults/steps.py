@@ -22,7 +22,7 @@ class Active(msgspec.Struct):
     names: tuple[str, ...]
     draw: Draw
     key: str
-    """Names the fault's random streams; see ``plan_data.fault_key``."""
+    """Names the fault's random streams; see ``nemesis.plan.fault_keys``."""
     begun_ns: int
     evidence: Evidence
     """The evidence that the backend has reported so far."""

@@ -6,6 +6,7 @@ time after its times are multiplied by ``timing.scale``, since real timers may b
 A field's docstring is its description in docs/schemas/plan.schema.json and docs/reference/plan-format.md.
 """
 
+from collections import Counter
 from typing import Any, Literal
 
 import msgspec
@@ -553,16 +554,18 @@ def with_system_of(plan: Plan, other: Plan) -> Plan:
     return msgspec.structs.replace(plan, system=system, mutant=other.mutant)
 
 
-def fault_key(plan: Plan, index: int) -> str:
-    """The key of a fault's random stream.
+def fault_keys(plan: Plan) -> list[str]:
+    """The key of each fault's random stream.
 
     It stays the same when other faults are removed from the plan, or when the fault's own target, duration or
     parameters are simplified.
     """
-    fault = plan.faults[index]
-    key = _key(fault)
-    duplicates = sum(_key(other) == key for other in plan.faults[:index] if other.kind == fault.kind)
-    return f"{key}#{duplicates}" if duplicates else key
+    keys = []
+    seen: Counter[str] = Counter()
+    for key in map(_key, plan.faults):
+        keys.append(f"{key}#{seen[key]}" if seen[key] else key)
+        seen[key] += 1
+    return keys
 
 
 def _key(fault: Fault) -> str:

@@ -28,7 +28,7 @@ from nemesis.faults import KINDS, Fault, Trait, fault_params, has_trait, ignores
 from nemesis.faults.evidence import LEADER, MISSED
 from nemesis.faults.observation import Observer, ObservingHost
 from nemesis.faults.steps import Active, Nodes
-from nemesis.plan import Plan, fault_key
+from nemesis.plan import Plan, fault_keys
 from nemesis.scheduling.agent_faults import Aimed, aimed_at_agents
 from nemesis.scheduling.timetable import Timetable
 from nemesis.targets import LEADING_ROLES, VOTING_ROLES, depends_on_leader, resolve
@@ -67,8 +67,8 @@ def may_hit(fault: Fault, agent: AgentView) -> bool:
     return fault.process in agent.trust.tested
 
 
-def fault_stream(plan: Plan, index: int) -> Draw:
-    return stream(f"{plan.seed}/fault/{fault_key(plan, index)}")
+def fault_stream(plan: Plan, key: str) -> Draw:
+    return stream(f"{plan.seed}/fault/{key}")
 
 
 class Scheduler:
@@ -88,6 +88,8 @@ class Scheduler:
         """
         self.healed = False
         self._record = record
+        self._keys = fault_keys(plan)
+        self._keyed_faults = plan.faults
         self._due = Timetable()
         """When faults ``BEGIN`` and ``END``."""
         self._triggered_by: dict[int, int] = {}
@@ -236,10 +238,17 @@ class Scheduler:
         """The fault to inject. Subclasses resolve its aliases here."""
         return self.plan.faults[index]
 
+    def _key(self, index: int) -> str:
+        """The key of the fault's random stream."""
+        if self._keyed_faults is not self.plan.faults:  # subclasses move and add faults
+            self._keys = fault_keys(self.plan)
+            self._keyed_faults = self.plan.faults
+        return self._keys[index]
+
     def _targets(self, index: int, trigger_node: int | None) -> tuple[list[int], Draw]:
         """The nodes that the fault would hit if it started now, and its random stream after that choice."""
         fault = self._fault(index)
-        draw = fault_stream(self.plan, index)
+        draw = fault_stream(self.plan, self._key(index))
         if ignores_target(fault):
             return [], draw
         candidates = KINDS[fault.kind].steps.candidates(fault_params(fault), self.backend.agents())
@@ -252,7 +261,7 @@ class Scheduler:
         if self.nodes.agents is None or self.plan.storm is not None:
             return None
         [node] = self.backend.agents()
-        draw = fault_stream(self.plan, index)
+        draw = fault_stream(self.plan, self._key(index))
         return aimed_at_agents(self._fault(index), node, self.nodes.agents, draw, f"faults[{index}]")
 
     def _aim(self, index: int, trigger_node: int | None) -> Evidence:
@@ -284,12 +293,11 @@ class Scheduler:
         fault = self._fault(index)
         if aimed := self._aimed_at_agents(index):
             fault = aimed.fault
-            targets, draw = aimed.nodes, fault_stream(self.plan, index)
+            targets, draw = aimed.nodes, fault_stream(self.plan, self._key(index))
         else:
             targets, draw = self._targets(index, trigger_node)
         name_of = {view.id: view.name for view in self.backend.agents()}
         names = tuple(name_of[node] for node in targets)
-        key = fault_key(self.plan, index)
         active = Active(
             index,
             fault,
@@ -297,7 +305,7 @@ class Scheduler:
             targets=targets,
             names=names,
             draw=draw,
-            key=key,
+            key=self._key(index),
             begun_ns=now_ns,
             evidence={},
         )

@@ -19,7 +19,7 @@ from nemesis.plan import (
     Workload,
     decode_plan,
     encode_plan,
-    fault_key,
+    fault_keys,
     members,
     scaled,
     validate,
@@ -175,8 +175,8 @@ def test_scaling_adjusts_all_times_and_rates() -> None:
 def test_random_stream_key_of_a_fault_does_not_depend_on_other_faults() -> None:
     kill, twin, pause = Fault("kill", "one", at_ns=1), Fault("kill", "all", at_ns=1), Fault("pause", trigger="leader")
     plan = Plan(faults=(kill, twin, pause, msgspec.structs.replace(pause, after_ns=5)))
-    assert [fault_key(plan, index) for index in range(4)] == ["kill@1", "kill@1#1", "pause@leader", "pause@leader+5"]
-    assert fault_key(Plan(faults=(pause,)), 0) == "pause@leader"
+    assert fault_keys(plan) == ["kill@1", "kill@1#1", "pause@leader", "pause@leader+5"]
+    assert fault_keys(Plan(faults=(pause,))) == ["pause@leader"]
 
 
 @pytest.mark.parametrize(

@@ -9,6 +9,7 @@ from harness.backends.memory import memory_directory
 from harness.programs.servers.crash_images.plans import Moment, Variant, plan_for
 from harness.programs.virtual.crash_images import Situation
 from nemesis.faults.steps import next_seed
+from nemesis.plan import fault_keys
 from nemesis.scheduling.scheduler import fault_stream
 from nemesis.search_memory.table.situations import FIRST_START
 from nemesis.tolerance.storage_promises import REORDERING_MODES
@@ -66,7 +67,8 @@ def _distinct(cuts: list[str], moment: Moment, disk: VolumeCopy, now_ns: int, sc
         mode = str(FILE_WAYS[way].params["unsynced"])
         for draw in range(1 if way == LOST or moment.episode == FIRST_START else DRAWS):
             variant = Variant(way, draw)
-            seed = next_seed(fault_stream(plan_for(moment, variant), len(moment.kept)))
+            plan = plan_for(moment, variant)
+            seed = next_seed(fault_stream(plan, fault_keys(plan)[len(moment.kept)]))
             digest = digest_after_cut(disk, mode, f"{seed}/{moment.node}", now_ns, scratch)
             if digest in seen:
                 continue
