@@ -333,8 +333,11 @@ def _late_requests(instance: _Instance, binding_votes: _Index) -> Iterator[_Oppo
 def _at_acceptor(
     instance: _Instance, ballot: Ballot, promises: StepTimeline, votes: StepTimeline, arrived_ns: float
 ) -> Iterator[_Opportunity]:
-    last = next((promise for _, promise in promises.above(ballot, arrived_ns)), None)
-    if last is None or instance.observed.may_be_lost(last) or not instance.observed.has_read(last.agent, arrived_ns):
+    latest = promises.latest_above(ballot, arrived_ns)
+    if latest is None:
+        return
+    _, last = latest
+    if instance.observed.may_be_lost(last) or not instance.observed.has_read(last.agent, arrived_ns):
         return
     highest_vote = votes.highest_before(arrived_ns)
     highest = max(promises.highest_before(arrived_ns), highest_vote)
@@ -383,8 +386,8 @@ def _votes_below_promise(instance: _Instance, ballot: Ballot, acceptor: str) -> 
     if instance.observed.requests is not None or not votes or acceptor in votes:
         return
     last_vote_ns = max(vote.time_ns for vote in votes.values())
-    latest_first = instance.promises.by_acceptor[acceptor].above(ballot, before_ns=last_vote_ns + 1)
-    if latest := next(latest_first, None):  # a long duel has too many pairs of ballots
+    promises = instance.promises.by_acceptor[acceptor]
+    if latest := promises.latest_above(ballot, before_ns=last_vote_ns + 1):  # a long duel has too many pairs of ballots
         higher, _ = latest
         yield _Opportunity(situations.VOTE_BELOW_PROMISE, ballot, higher)
 

@@ -2,7 +2,8 @@
 
 import math
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
+from functools import cached_property
 from itertools import accumulate
 
 from harness.programs.consensus.checkers.ballot_order import Ballot
@@ -28,7 +29,26 @@ class StepTimeline:
         count = bisect_left(self._times_ns, time_ns)
         return self._highest[count - 1] if count else ()
 
-    def above(self, ballot: Ballot, before_ns: float) -> Iterator[tuple[Ballot, Step]]:
-        """The steps with a higher ballot before that time. The latest comes first."""
-        positions = range(bisect_right(self._highest, ballot), bisect_left(self._times_ns, before_ns))
-        return (self._steps[position] for position in reversed(positions) if self._steps[position][0] > ballot)
+    def latest_above(self, ballot: Ballot, before_ns: float) -> tuple[Ballot, Step] | None:
+        """The latest step with a higher ballot before that time."""
+        if self.highest_before(before_ns) <= ballot:
+            return None
+        count = bisect_left(self._times_ns, before_ns)
+        latest_ballot, _ = self._steps[count - 1]
+        if latest_ballot <= ballot:
+            for size, highest in reversed(self._highest_of_spans.items()):
+                if size < count and highest[count - size] <= ballot:
+                    count -= size
+        return self._steps[count - 1]
+
+    @cached_property
+    def _highest_of_spans(self) -> dict[int, list[Ballot]]:
+        """A power of two -> for each position, the highest ballot among so many steps from there on."""
+        spans = {}
+        size = 1
+        highest = [ballot for ballot, _ in self._steps]
+        while highest:
+            spans[size] = highest
+            highest = list(map(max, highest, highest[size:], strict=False))
+            size *= 2
+        return spans

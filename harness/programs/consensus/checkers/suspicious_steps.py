@@ -4,6 +4,7 @@ Such a step breaks no rule, and some safe variants of Paxos take it. But usually
 a rarer order of messages would do harm.
 """
 
+from collections import defaultdict
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 from weakref import WeakKeyDictionary
@@ -73,20 +74,23 @@ def descents(promises: list[Step], votes: list[Step], precedes: Precedes) -> lis
 def _descents(steps: list[tuple[str, Step]], reading: Reading, precedes: Precedes) -> Iterator[Descent]:
     """A step that is printed again is not new: it may answer a repeated request, or be replayed from the disk."""
     seen = set()
-    rising: dict[tuple[str, str], list[tuple[str, Step]]] = {}
+    rising: dict[tuple[str, str], list[tuple[str, Step]]] = defaultdict(list)
+    rising_votes: dict[tuple[str, str], list[tuple[str, Step]]] = defaultdict(list)
     for kind, step in steps:
         ballot = reading[step.ballot]
         if (kind, step.agent, step.instance, ballot) in seen:
             continue
         seen.add((kind, step.agent, step.instance, ballot))
-        for earlier_kind, earlier in reversed(rising.get((step.agent, step.instance), [])):
+        binding = rising_votes if kind == VOTE else rising  # a vote below a promise is left to ``promise/broken``
+        for earlier_kind, earlier in reversed(binding[step.agent, step.instance]):
             if reading[earlier.ballot] <= ballot:
                 break
-            is_left_to_rule = (earlier_kind, kind) == (PROMISE, VOTE)
-            if not is_left_to_rule and precedes(earlier, step):
+            if precedes(earlier, step):
                 yield Descent(earlier_kind, earlier, step)
                 break
         for scope in {step.instance, ALL_INSTANCES}:  # a promise for all instances must not be below any vote
-            highest = rising.setdefault((step.agent, scope), [])
+            highest = rising[step.agent, scope]
             if not highest or ballot >= reading[highest[-1][1].ballot]:
                 highest.append((kind, step))
+                if kind == VOTE:
+                    rising_votes[step.agent, scope].append((kind, step))

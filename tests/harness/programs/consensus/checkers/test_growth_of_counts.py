@@ -11,6 +11,7 @@ import pytest
 
 from harness.programs.consensus.checkers.mistake_opportunities import Electorate, Observed, count_exposures
 from harness.programs.consensus.checkers.printed_record import Step
+from harness.programs.consensus.checkers.suspicious_steps import descents
 from harness.programs.consensus.checkers.vote_requests import VoteRequests
 from harness.programs.consensus.checkers.vote_rules import VoteRules
 from harness.record import situations
@@ -115,3 +116,28 @@ def cost_of_late_votes(ballots: int) -> int:
 
 def test_votes_below_many_promises_cost_no_more_than_their_number() -> None:
     assert cost_of_late_votes(200) < 12 * cost_of_late_votes(20)
+
+
+def duel_in_one_instant(ballots: int) -> tuple[list[Step], list[Step]]:
+    """The lines of a program that flushes its output only at the end. All promise each ballot, and one votes in it."""
+    names = [str(ballot) for ballot in range(ballots)]
+    promises = [Step(LogLine(0, node, ""), node, "0", ballot, "") for ballot in names for node in ACCEPTORS]
+    votes = [Step(LogLine(0, "A", ""), "A", "0", ballot, "v") for ballot in names]
+    return promises, votes
+
+
+def cost_of_counting_one_instant(ballots: int) -> int:
+    promises, votes = duel_in_one_instant(ballots)
+    reading = {vote.ballot: (int(vote.ballot),) for vote in votes}
+    electorate = Electorate({node: node for node in ACCEPTORS}, 2, {})
+    return executed_lines(lambda: count_exposures(promises, votes, reading, electorate, Observed()))
+
+
+def cost_of_descents_in_one_instant(ballots: int) -> int:
+    promises, votes = duel_in_one_instant(ballots)
+    return executed_lines(lambda: descents(promises, votes, lambda earlier, later: True))
+
+
+@pytest.mark.parametrize("cost", [cost_of_counting_one_instant, cost_of_descents_in_one_instant])
+def test_ballots_in_one_instant_cost_no_more_than_their_number(cost: Callable[[int], int]) -> None:
+    assert cost(200) < 13 * cost(20)
