@@ -46,7 +46,7 @@ class LocalRoles:
     def ask_for_missing_values(self) -> None:
         """Request missing chosen values.
 
-        Called when this node believes that it is not a member, and hears no leader.
+        Called when this node has lost its disk or believes that it is not a member, and hears no leader.
         """
 
     def last_progress_ns(self) -> int:

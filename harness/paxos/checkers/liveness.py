@@ -31,6 +31,7 @@ Rules
 * liveness/gap: in the simulator, every slot below a decided one is decided.
 * liveness/log-not-cut: in the simulator, logs are compacted as far as the snapshots allow.
 * liveness/not-rejoined: in the simulator, a replica that lost its disk is readmitted after the faults are healed.
+  Even without a quorum, it votes again if a healthy learner has every slot before its readmission.
 """
 
 from collections.abc import Iterable

@@ -124,12 +124,12 @@ class OnlineOracles:
             )
             self._add_message_oracles(learners, election_timeout_ns, retransmit_ns, blocked_ns, adaptive)
             if reads != "log":
-                self._add_oracles(Reads(sink, self._decisions, answers, self._members))
+                self._add_oracles(Reads(sink, self._decisions, answers, self.memberships))
             if reads == "lease":
                 self._add_oracles(Leases(sink, self.electorate, lease_ns))
         if changes_members:
             changes = MemberChanges(sink, self._votes, self._decisions, elections, election_timeout_ns)
-            self._members.change_listeners.append(changes.decreed)
+            self.memberships.change_listeners.append(changes.decreed)
             self._add_oracles(changes, OperatorAnswers(sink, self.electorate, changes.reached))
         if epochs:
             self._add_oracles(Epochs(sink))
@@ -161,7 +161,7 @@ class OnlineOracles:
         returned = ReturnedVotes(sink, promises, votes, durable)
         self._memory = memory = AcceptorMemory(sink, votes)
         self.recall = Recall(ballots, decisions, memory)
-        self._members = members = Memberships(sink, lost_memory, ballots, votes, memory, decisions)
+        self.memberships = members = Memberships(sink, lost_memory, ballots, votes, memory, decisions)
         self._add_oracles(
             self.situations, lost_memory, members, returned, ballots, promises, votes, memory, decisions, durable
         )
@@ -173,7 +173,7 @@ class OnlineOracles:
         sink = self._sink
         decisions = self._decisions
         counted_votes = CountedVotes(sink, self._votes)
-        self.add(self._members.lost.disk_handlers)
+        self.add(self.memberships.lost.disk_handlers)
         self._add_oracles(
             DurablePromises(sink, self._votes.promises),
             CountedPromises(sink),

@@ -109,6 +109,11 @@ class Memberships(BaseOracle):
             self.readmitted_at = first_slot
             self.promises.remove_from_quorums(agent)
 
+    def readmission_after(self, agent: int, incarnation: int) -> int | None:
+        """The first slot of a member that was admitted with a later incarnation than this; None if it was not."""
+        since = self.electorate.since.get(agent, 0)
+        return self.admitted_from[_NewMember(agent, since)] if since > incarnation else None
+
     def on_rejoined(
         self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: FirstSlot, value: Unused, extra: Incarnation
     ) -> None:

@@ -361,7 +361,7 @@ def test_unfit_node_neither_polls_nor_takes_over(reason):
     sent = node.expire("election")
     node.proposer.election.take_over()
     assert (node.state, node.left_ns("election")) == (FOLLOWING, WAIT)
-    assert bool(of_type(CatchUp, sent)) == (reason == "removed")
+    assert bool(of_type(CatchUp, sent)) == (reason != "unsound")
 
 
 @pytest.mark.parametrize(

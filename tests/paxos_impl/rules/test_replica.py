@@ -155,6 +155,12 @@ def test_non_member_polls_for_values():
     assert node.sync() == [(0, CatchUp(2))]
 
 
+def test_node_that_lost_its_disk_polls_its_peers_in_turn_while_it_hears_no_leader():
+    node = replica_after(wiped=True)
+    assert node.fire("election") == [(0, CatchUp(1))]
+    assert node.fire("election") == [(1, CatchUp(1))]
+
+
 def test_node_that_lost_its_disk_asks_a_known_leader_until_it_is_readmitted():
     node = replica_after(wiped=True)
     assert node.fire("join") == []

@@ -192,6 +192,7 @@ class SimulatedNemesis:
 
     def _mark_disk_damaged(self, process: SimulatedProcess) -> None:
         process.disk_was_damaged = True
+        process.damaged_incarnation = process.incarnation
         self._report("disk_damaged", process)
 
     def heal_disk(self, fault: int, kind: str, agents: list[int]) -> Evidence:

@@ -40,8 +40,8 @@ class SimulatedProcess:
     # The slots are only for speed.
     __slots__ = (
         "__dict__", "__weakref__", "blocked", "busy_since_ns", "clock", "clock_is_true", "commit_source",
-        "commit_source_changes",
-        "config", "corrupted", "crashed", "disk", "disk_draw", "disk_faults", "disk_was_damaged", "drifts", "free_ns",
+        "commit_source_changes", "config", "corrupted", "crashed", "damaged_incarnation",
+        "disk", "disk_draw", "disk_faults", "disk_was_damaged", "drifts", "free_ns",
         "heard_ns", "held_until_ns", "id", "in_a_step", "inbox", "incarnation", "last_sent", "led_by", "led_ns",
         "make_trace", "name", "node", "parts", "paused", "processor", "seed", "sender", "spec", "step_costs_ns",
         "sync_extras_ns", "sync_latency_ns", "timer_missed", "up", "waiting", "wake_ns",
@@ -125,6 +125,8 @@ class SimulatedProcess:
         self.disk_faults: set[int] = set()
         """The active faults that make its disk fail."""
         self.disk_was_damaged = False
+        self.damaged_incarnation = 0
+        """The latest incarnation that had begun when a fault last damaged its disk."""
         self.corrupted: tuple[int, Evidence] | None = None
         """(incarnation, evidence) of the last memory damage."""
         self.disk_draw = Random(f"{seed}/disk/{spec.id}").random

@@ -23,6 +23,7 @@ from harness.paxos.backends.simulated.final_reads import compare_learners
 from harness.paxos.backends.simulated.observer import Recording, Stopped
 from harness.paxos.backends.simulated.orders.cluster import OrderedCluster
 from harness.paxos.backends.simulated.orders.player import StepPlayer
+from harness.paxos.backends.simulated.process import SimulatedProcess
 from harness.paxos.backends.simulated.processor import KB
 from harness.paxos.checkers import end_of_run
 from harness.paxos.checkers.unfair_plans import time_to_settle_ns
@@ -315,9 +316,12 @@ class Simulation:
 
     def _slots_apart(self) -> int:
         """Return how far the slowest healthy learner is behind the fastest."""
-        broken = {self.processes[agent].name for agent in self.nemesis.scheduler.broken()}
-        reached = [slot for name, slot in self._applied().items() if name not in broken]
+        reached = self._applied_by_healthy()
         return max(reached, default=0) - min(reached, default=0)
+
+    def _applied_by_healthy(self) -> list[int]:
+        broken = {self.processes[agent].name for agent in self.nemesis.scheduler.broken()}
+        return [slot for name, slot in self._applied().items() if name not in broken]
 
     def _transfer_ns(self) -> int:
         """For plans with ``costs``, return the time to send, decode and write an agent's whole disk."""
@@ -381,9 +385,17 @@ class Simulation:
         for agent in sorted(self.observer.ledger.abstaining):
             process = self.processes[agent]
             is_healthy_member = process.up and agent in self.observer.members.agents and agent not in broken
-            if process.config.by_decree and is_healthy_member and not self._majority_is_lost():
+            if not (process.config.by_decree and is_healthy_member):
+                continue
+            if not self._majority_is_lost() or self._can_learn_of_readmission(process):
                 names.append(process.name)
         return names
+
+    def _can_learn_of_readmission(self, process: SimulatedProcess) -> bool:
+        """Whether it is readmitted already, and a healthy learner has every slot before that. It then needs no quorum."""
+        first_slot = self.observer.oracles.memberships.readmission_after(process.id, process.damaged_incarnation)
+        furthest = max(self._applied_by_healthy(), default=0)
+        return first_slot is not None and furthest >= first_slot - 1
 
     def _check_memory(self) -> None:
         """Report any memory corruption that remains although all learners are up (``oracles/checksums.py``)."""
