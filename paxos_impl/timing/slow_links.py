@@ -87,7 +87,7 @@ class _Link:
         self.gaps_ns: list[int] = []
         """The gaps since two messages were last close together."""
         self.offered = 0
-        """How many messages this node had for the peer during those gaps."""
+        """How many messages this node had for the peer itself during those gaps."""
         self.interval_ns = 0
         """0 unless the link is slow."""
         self.slow_until_ns = _NEVER_NS
@@ -228,10 +228,11 @@ class SlowLinks:
         link = self.links.get(target)
         if link is None:
             return True
-        link.offered += 1
+        kind = type(message)
+        if kind is not Relayed:  # its answer depends on a third node, which may be dead
+            link.offered += 1
         if not self.is_slow(target):
             return True
-        kind = type(message)
         if kind in _REQUESTS:
             return link.admit_request(message, self.clock.now_ns, self.draw)
         if kind is Heartbeat:

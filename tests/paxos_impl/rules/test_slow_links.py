@@ -13,6 +13,7 @@ from paxos_impl.messages import (
     PreVote,
     PreVoteReply,
     Probe,
+    Relayed,
 )
 from paxos_impl.proposing.states import LEADING
 from paxos_impl.timing.slow_links import ALLOWANCE_TIMEOUTS, SILENT_TIMEOUTS, TEST_TIMEOUTS, WATCH_TIMEOUTS
@@ -25,7 +26,7 @@ HEARTBEAT = Heartbeat(OLD, 1, 0, 0)
 ALLOWANCE = ALLOWANCE_TIMEOUTS * TIMEOUT
 
 
-def hear(node, gaps, peers=(0,), sent_per_gap=2, message=ANSWER):
+def hear(node, gaps, peers=(0,), sent_per_gap=2, message=ANSWER, sent=ANSWER):
     """The node is in trouble, and gets a message from each peer before and after each gap."""
     links = node.context.timing.delays.slow_links
     links.watch()
@@ -34,7 +35,7 @@ def hear(node, gaps, peers=(0,), sent_per_gap=2, message=ANSWER):
         for peer in peers:
             links.note_arrival(peer, message)
             for _ in range(sent_per_gap):
-                links.admit(peer, ANSWER)
+                links.admit(peer, sent)
     return links
 
 
@@ -62,6 +63,11 @@ def test_link_is_slow_if_its_messages_keep_arriving_far_apart(gaps, is_slow):
 
 def test_peer_that_answers_everything_has_no_slow_link():
     assert not hear(ClockedNode("replica"), [GAP] * 10, sent_per_gap=1).is_slow(0)
+
+
+def test_relay_to_a_silent_node_has_no_slow_link():
+    for_silent_node = Relayed(source=2, incarnation=1, target=1, message=Detour())
+    assert not hear(ClockedNode("replica"), [GAP] * 10, sent=for_silent_node).is_slow(0)
 
 
 def test_only_a_node_in_trouble_watches_its_links():
