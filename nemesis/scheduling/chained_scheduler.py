@@ -41,7 +41,16 @@ from nemesis.scheduling.spared_locks import LOOK_AGAIN_NS, LockWatch, Moment, on
 from nemesis.scheduling.timetable import Timetable
 from nemesis.targets import aliases
 from nemesis.triggers import ENDED, FAILOVER, FAULT, SERVED, VERIFIED, event_of, parse_trigger
-from nemesis.triggers.printed_steps import CAUGHT_UP, PROCESSES, STEP, Party, PrintedStep, PrintedStepHost, pids_in
+from nemesis.triggers.printed_steps import (
+    CAUGHT_UP,
+    PROCESSES,
+    STEP,
+    Party,
+    PrintedStep,
+    PrintedStepHost,
+    StepWait,
+    pids_in,
+)
 from nemesis.triggers.sites import operation_of
 
 GRID_NS: int = 50 * MILLISECOND
@@ -136,10 +145,16 @@ class ChainedScheduler(Scheduler):
 
     def follow_steps(self, declared: Declared) -> None:
         """Call this before the nodes start, if the plan has episodes."""
-        cast(PrintedStepHost, self.backend).follow_steps(declared.patterns)
+        cast(PrintedStepHost, self.backend).follow_steps(declared.patterns, self._step_waits)
         self.stages = Stages(self.plan, declared, self.nodes, self._triggers, self._end_triggers)
         self.stages.arm_later = self._arm_later
         self.stages.on_skipped = self._skip
+
+    def _step_waits(self) -> tuple[StepWait, ...]:
+        return self.stages.step_waits(awaits_catch_up=self._awaits_catch_up()) if self.stages else ()
+
+    def _awaits_catch_up(self) -> bool:
+        return any(awaits_catch_up(active.fault) for active in self._active.values())
 
     def _arm_later(self, index: int) -> None:
         self._windows.add(self.backend.now_ns() + self.plan.faults[index].wait_ns, ARM, index)
@@ -158,7 +173,7 @@ class ChainedScheduler(Scheduler):
             own.add(halted_nodes.EVENT)
         awaited = super().watched_kinds | self._end_triggers.watched_kinds
         if self.stages is not None and not self.stages.are_over:
-            own |= self.stages.watched_kinds(awaited)
+            own.add(STEP)
         return (awaited | own) - {FAILOVER, SERVED}
 
     def next_time_ns(self) -> int | None:
@@ -244,7 +259,7 @@ class ChainedScheduler(Scheduler):
         if self.stages is None:
             return
         order = RELEASE
-        if any(awaits_catch_up(active.fault) for active in self._active.values()):
+        if self._awaits_catch_up():
             order = HOLD if self.stages.catch_up.has_enough_decisions else TRICKLE
         if order != self._load_order:
             self._load_order = order

@@ -288,6 +288,10 @@ class Triggers:
             self._forget(fault, kind)
         return fired
 
+    def events_needed(self, kind: str) -> int:
+        """No trigger fires before so many further events of a watched kind."""
+        return min(1 if trigger.in_a_life else self._left[fault] for fault, trigger in self._waiting[kind].items())
+
     def on_restart(self, agent: int) -> None:
         self._incarnation_counts.pop(agent, None)
 

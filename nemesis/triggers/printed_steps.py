@@ -1,15 +1,12 @@
 """The steps of a consensus program as a backend reports them, and the triggers and targets that refer to them."""
 
-from collections.abc import Mapping
-from functools import lru_cache
+from collections.abc import Callable, Mapping
 from typing import NamedTuple, Protocol, runtime_checkable
 
 import msgspec
 
 STEP = "step:"
 """The prefix of the events and targets below. Alone, it is the event by which a backend says that it has new steps."""
-EACH = STEP + "each-"
-"""With a kind of step: watch this to have the nodes stopped at each such step. See ``PrintedStepHost``."""
 RIVAL = "rival-"
 
 # The kinds of step. The first three are the names of a system file's patterns.
@@ -17,6 +14,8 @@ PROMISED = "promised"
 ACCEPTED = "accepted"
 LEARNED = "learned"
 REPLIED = "replied"
+SKIPPED = "skipped"
+"""Only in a ``StepWait``: a learner does not go on with its next instance."""
 
 # The events, without their prefix.
 PROMISE = "promise"
@@ -98,16 +97,30 @@ class PrintedStep(msgspec.Struct, frozen=True, gc=False):
     value: str = ""
 
 
+class StepWait(msgspec.Struct, frozen=True, gc=False):
+    """The steps that might make the scheduler act. It holds until the nodes next stop, and errs towards stopping."""
+
+    kind: str
+    count: int = 1
+    """Nothing happens before there are steps in so many different instances or ballots."""
+    instance: str = ""
+    """The steps of other instances do not count."""
+    recent_steps: int | None = None
+    """For learners: an instance counts only if it is first learned later, or was within so many steps."""
+
+
+EACH_STEP = tuple(StepWait(kind) for kind in (PROMISED, ACCEPTED, LEARNED))
+
+
 @runtime_checkable
 class PrintedStepHost(Protocol):
     """A backend that can stop all nodes at a printed step.
 
-    A stop is costly. While ``STEP`` is watched, the backend must stop only at a reply, at an instance's first learner,
-    at a learner that does not go on with its next instance, and at the kinds of step that are watched with ``EACH``.
-    It may report the other steps later, but before any other event.
+    A stop is costly. While ``STEP`` is watched, the backend must stop only at a step that ends one of the waits.
+    It may report the other steps later, but before any other event. It notices replies only while one is awaited.
     """
 
-    def follow_steps(self, patterns: Mapping[str, str]) -> None:
+    def follow_steps(self, patterns: Mapping[str, str], waits: Callable[[], tuple[StepWait, ...]]) -> None:
         """``patterns``: a kind of step -> its regular expression. Call this before the nodes start."""
 
     def take_steps(self) -> list[PrintedStep]:
@@ -130,14 +143,6 @@ def in_words(event: str) -> str:
 
 def words_of(target: str) -> list[str]:
     return target.removeprefix(STEP).split(",")
-
-
-@lru_cache(maxsize=1024)
-def stops_for(event: str) -> frozenset[str]:
-    """What must be watched beside ``STEP``, so that the event is seen at once."""
-    if not is_step(event) or event.removeprefix(STEP) in (FIRST_LEARNER, DECIDED, *OF_MESSAGES):
-        return frozenset()
-    return frozenset({EACH + (pattern_for(event) or LEARNED)})
 
 
 def pattern_for(event: str) -> str:

@@ -66,9 +66,7 @@ class InProcessSimulation(Simulation):
     def __getattr__(self, name: str) -> NoReturn:
         leave(f"the search needs the tracer's `{name}`")
 
-    def run(self, until_ns: int, watched: frozenset[str]) -> None:
-        self.scheduler.watched = watched
-        self.scheduler.sites.watch(watched)
+    def _run_until(self, until_ns: int) -> None:
         for mailbox in self._clients.mailboxes:
             mailbox.collect()
         try:

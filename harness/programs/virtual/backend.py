@@ -74,13 +74,12 @@ from nemesis.faults.messages import CLIENTS
 from nemesis.plan import MILLISECOND, SECOND, Plan, members
 from nemesis.processes import Tree
 from nemesis.triggers import event_of
-from nemesis.triggers.printed_steps import ACCEPTED, EACH, LEARNED, PROMISED, STEP, PrintedStep
+from nemesis.triggers.printed_steps import ACCEPTED, EACH_STEP, STEP, PrintedStep, StepWait
 from nemesis.triggers.sites import operation_of
 lazy from harness.programs.virtual.crash_images import DiskImage, Situation
 lazy from harness.programs.virtual.stacks.reader import StackReader
 
 GRID_NS = 50 * MILLISECOND
-_EACH_STEP = frozenset(EACH + kind for kind in (PROMISED, ACCEPTED, LEARNED))
 
 
 class VirtualBackend:
@@ -102,6 +101,7 @@ class VirtualBackend:
         self._watched: frozenset[str] = frozenset()
         """The kinds of event that triggers wait for."""
         self._printed_steps: list[PrintedStep] = []
+        self._step_waits: Callable[[], tuple[StepWait, ...]] = tuple
         self.marked_messages = 0
         """The messages between nodes under load, if the plan limits its cost. A step ends whenever this count grows."""
 
@@ -177,7 +177,6 @@ class VirtualBackend:
         self.sites_seen = simulation.sites_seen
         self.steps_seen = simulation.steps_seen
         self.reseed = simulation.reseed
-        self.follow_steps = simulation.follow_steps
         self.services_used_by = simulation.services_used_by
         self.request_has_overlapped = simulation.request_has_overlapped
         self.requests_seen = simulation.requests_seen
@@ -200,7 +199,7 @@ class VirtualBackend:
     def start(self) -> None:
         self._start_tracer()
         if self._logged_leader.needs_votes:
-            self.follow_steps({ACCEPTED: self.system.accepted})
+            self._simulation.follow_steps({ACCEPTED: self.system.accepted})
         for name, evidence in self.restart(first_to_start(self.system, self.cluster)).items():
             if "error" in evidence:
                 raise BackendError(f"{name} did not start: {evidence['error']}")
@@ -444,7 +443,9 @@ class VirtualBackend:
         """Also returns the new situations; see ``imaging``."""
         return self._step(self._simulation.run_with_images, longest_ns)
 
-    def _step[Result](self, run: Callable[[int, frozenset[str]], Result], longest_ns: int) -> Result:
+    def _step[Result](
+        self, run: Callable[[int, frozenset[str], tuple[StepWait, ...]], Result], longest_ns: int
+    ) -> Result:
         grid_ns = (self._load_started and self.plan.virtual.poll_ns) or GRID_NS
         next_poll_ns = self._tracer_ns - self._tracer_ns % grid_ns + grid_ns
         until_ns = min(self._tracer_ns + longest_ns, next_poll_ns)
@@ -454,11 +455,12 @@ class VirtualBackend:
                 self._freeze()
             until_ns = min(until_ns, self.started_ns + stop_ns)
         watched = self._watched
+        step_waits = self._step_waits() if STEP in watched else ()
         if self._printed_steps and STEP in watched:  # they came during a wait, and are reported with the next step
-            watched |= _EACH_STEP
+            step_waits += EACH_STEP
         if self._load_started and self.plan.virtual.max_calls:
             watched |= {TRAFFIC_MARK}
-        result = run(until_ns, watched)
+        result = run(until_ns, watched, step_waits)
         if self._tracer_ns >= next_poll_ns:
             self._poll_clients()
         return result
@@ -502,6 +504,10 @@ class VirtualBackend:
         if watched != self._watched:
             self._watched = watched
             self._code.watch(watched)
+
+    def follow_steps(self, patterns: Mapping[str, str], waits: Callable[[], tuple[StepWait, ...]]) -> None:
+        self._step_waits = waits
+        self._simulation.follow_steps(patterns)
 
     def take_steps(self) -> list[PrintedStep]:
         steps, self._printed_steps = self._printed_steps, []

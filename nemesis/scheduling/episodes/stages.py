@@ -16,7 +16,6 @@ Rules
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, field
-from functools import lru_cache
 from itertools import chain, groupby
 from typing import cast
 
@@ -33,7 +32,17 @@ from nemesis.scheduling.episodes.catch_up import CatchUp
 from nemesis.scheduling.episodes.targets import Past, StepTargets
 from nemesis.targets.child_processes import ANY, CHILD
 from nemesis.triggers import Triggers, event_of, parse_trigger, printed_steps
-from nemesis.triggers.printed_steps import EACH, PROCESSES, RIVAL, STEP, Party, PrintedStep, PrintedStepHost, is_step
+from nemesis.triggers.printed_steps import (
+    LEARNED,
+    PROCESSES,
+    RIVAL,
+    STEP,
+    Party,
+    PrintedStep,
+    PrintedStepHost,
+    StepWait,
+    is_step,
+)
 
 NEWER_INSTANCES = 3
 """An episode is given up when so many have been learned since its latest stage fired."""
@@ -78,7 +87,8 @@ class Stages:
         """The current one, and those after it."""
         self._skipped: list[_Episode] = []
         self._ballots = Ballots(declared)
-        self._has_learner_roles = bool(declared.learner_roles)
+        self._declared = declared
+        self._steps_since_stage = 0
         self._targets = StepTargets(declared, self._ballots, plan.seed)
         self.catch_up = CatchUp(needs_all=declared.claims_catch_up)
         self._away: dict[int, list[Party]] = {}
@@ -99,12 +109,35 @@ class Stages:
     def are_over(self) -> bool:
         return not self._episodes
 
-    def watched_kinds(self, events: Collection[str]) -> frozenset[str]:
-        """What the backend must watch while triggers wait for these events."""
-        kinds = frozenset(self.urgent_steps())
-        if self._has_learner_roles:  # the backend would take the line of another role for the first learner's
-            kinds |= {printed_steps.LEARNED}
-        return _kinds_to_watch(kinds, frozenset(events))
+    def step_waits(self, *, awaits_catch_up: bool) -> tuple[StepWait, ...]:
+        """For the backend, which would otherwise have to stop at each step."""
+        waits = [StepWait(kind) for kind in self.urgent_steps()]
+        for triggers in (self._triggers, self._end_triggers):
+            events = filter(is_step, triggers.watched_kinds)
+            waits += (self._wait_for(event, triggers.events_needed(event)) for event in events)
+        if awaits_catch_up:
+            waits.append(self._wait_for(STEP + printed_steps.CAUGHT_UP, 1))
+        if self._episodes and (decisions := self._decisions_until_left_behind(self._episodes[0])) > 0:
+            waits.append(self._wait_for(STEP + printed_steps.DECIDED, decisions))
+        return tuple(waits)
+
+    def _wait_for(self, event: str, count: int) -> StepWait:
+        instance = self._episodes[0].instance if self._episodes and not self._declared.single_decree else ""
+        if kind := printed_steps.pattern_for(event):
+            return StepWait(kind, count, instance)
+        match event.removeprefix(STEP):
+            case printed_steps.NEXT_LEARNER:
+                return StepWait(LEARNED, instance=instance)
+            case printed_steps.FIRST_LEARNER:
+                wait = StepWait(LEARNED, count, instance, recent_steps=0)
+            case printed_steps.DECIDED:
+                wait = StepWait(LEARNED, count, recent_steps=0)
+            case printed_steps.CAUGHT_UP:
+                wait = StepWait(LEARNED, recent_steps=self._steps_since_stage)
+            case _:
+                return StepWait(printed_steps.REPLIED)
+        # The backend would take the line of another role for the first learner's.
+        return replace(wait, recent_steps=None) if self._declared.learner_roles else wait
 
     def unreached(self) -> set[int]:
         """The faults of the skipped episodes, and of those after the current one."""
@@ -160,6 +193,7 @@ class Stages:
     def new_steps(self, active: Collection[int]) -> Iterator[tuple[PrintedStep, list[str]]]:
         """Each step that is an event, with its instance. Act on one before you take the next."""
         for printed in cast(PrintedStepHost, self._nodes.backend).take_steps():
+            self._steps_since_stage += 1
             step = self._ballots.numbered(printed)
             if step is None:
                 continue
@@ -222,6 +256,7 @@ class Stages:
         episode.stages.popleft()
         episode.has_begun = True
         self.catch_up.begin()
+        self._steps_since_stage = 0
         awaited = event_of(self._plan.faults[stage[0]].trigger)
         if awaited != STEP + printed_steps.DECIDED:
             episode.instance = episode.instance or step.instance
@@ -292,13 +327,16 @@ class Stages:
         self._arm()
         return passing
 
-    def _is_left_behind(self, episode: _Episode, passing: list[int]) -> bool:
+    def _decisions_until_left_behind(self, episode: _Episode) -> int:
         limit = NEWER_INSTANCES if episode.has_begun else INSTANCES_BEFORE_START
         if not episode.instance:
             limit += max(
                 (parse_trigger(str(self._plan.faults[one].trigger)).nth for one in self._next_stage()), default=0
             )
-        if episode.newer_instances < limit:
+        return limit - episode.newer_instances
+
+    def _is_left_behind(self, episode: _Episode, passing: list[int]) -> bool:
+        if self._decisions_until_left_behind(episode) > 0:
             return False
         faults = self._plan.faults
         waiting = self._end_triggers.waiting()
@@ -306,11 +344,6 @@ class Stages:
             return False
         awaited = [faults[index].until for index in passing] + [faults[index].trigger for index in self._next_stage()]
         return all(_concerns_one_instance(event_of(text)) for text in awaited)
-
-
-@lru_cache(maxsize=256)
-def _kinds_to_watch(urgent_steps: frozenset[str], events: frozenset[str]) -> frozenset[str]:
-    return frozenset({STEP, *(EACH + kind for kind in urgent_steps)}).union(*map(printed_steps.stops_for, events))
 
 
 def _crash_advice(fault: Fault) -> str:

@@ -64,8 +64,11 @@ class Backend:
     def ignore(self, *_):
         return {}
 
+    def follow_steps(self, patterns, waits):
+        self.step_waits = waits
+
     power_cut = kill
-    follow_steps = slow = unslow = pause = resume = add_links = remove_links = interfere = stop_interfering = ignore
+    slow = unslow = pause = resume = add_links = remove_links = interfere = stop_interfering = ignore
 
 
 class Player:

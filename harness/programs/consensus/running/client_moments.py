@@ -16,6 +16,7 @@ from nemesis.triggers.printed_steps import (
     PROMISED,
     QUORUM,
     REPLIED,
+    SKIPPED,
     PrintedStep,
 )
 
@@ -63,8 +64,13 @@ class ClientMoments:
 
     def urgent_steps(self) -> tuple[str, ...]:
         """A vote can show a takeover only while a node is away."""
-        steps = (PROMISED, ACCEPTED) if any(self._absences.values()) else (PROMISED,)
-        return (*steps, REPLIED) if self._behind else steps
+        is_urgent = {
+            PROMISED: True,
+            ACCEPTED: any(self._absences.values()),
+            REPLIED: bool(self._behind),
+            SKIPPED: self._may_skip,
+        }
+        return tuple(filter(is_urgent.get, is_urgent))
 
     def follow_step(self, step: PrintedStep, events: list[str], ballots: Ballots) -> None:
         if DECIDED in events:

@@ -55,6 +55,7 @@ from nemesis.backend_interface import Evidence, Parameter
 from nemesis.faults.messages import CLIENTS
 from nemesis.targets.child_processes import Child
 from nemesis.triggers.file_names import NUMBER
+from nemesis.triggers.printed_steps import StepWait
 from nemesis.triggers.single_call import StepSighting
 from nemesis.triggers.sites import Sighting
 
@@ -181,13 +182,22 @@ class Simulation(ABC):
 
     # -- time
 
-    @abstractmethod
-    def run(self, until_ns: int, watched: frozenset[str]) -> None:
+    def run(self, until_ns: int, watched: frozenset[str], step_waits: tuple[StepWait, ...] = ()) -> None:
         """Run until that time or a watched event."""
+        self.scheduler.watched = watched
+        self.scheduler.sites.watch(watched)
+        if self.step_finder is not None:
+            self.step_finder.wait_for(step_waits)
+        self._run_until(until_ns)
 
-    def run_with_images(self, until_ns: int, watched: frozenset[str]) -> list[Situation]:
+    @abstractmethod
+    def _run_until(self, until_ns: int) -> None: ...
+
+    def run_with_images(
+        self, until_ns: int, watched: frozenset[str], step_waits: tuple[StepWait, ...] = ()
+    ) -> list[Situation]:
         self.imaging.set_active(True)
-        self.run(until_ns, watched)
+        self.run(until_ns, watched, step_waits)
         self.imaging.set_active(False)
         return self.imaging.take()
 

@@ -1,70 +1,96 @@
 """Finds the steps of a consensus program in its lines, at the moment when it prints them."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from operator import itemgetter
-
-from msgspec.structs import astuple
 
 from harness.programs.virtual.kernel.scheduler import Scheduler
 from harness.programs.virtual.network.arrivals import Arrivals
-from harness.record.line_matches import matches_from
+from harness.record.line_matches import keywords_of, matches_from
 from harness.record.log_lines import searchable_lines
 from harness.record.pattern_search import first_match
 from harness.record.step_fields import StepReader
-from nemesis.triggers.printed_steps import EACH, LEARNED, OF_MESSAGES, REPLIED, STEP, Party, PrintedStep
+from nemesis.triggers.printed_steps import LEARNED, REPLIED, SKIPPED, STEP, Party, PrintedStep, StepWait
 
-_REPLIES = [EACH + REPLIED, *(STEP + event for event in OF_MESSAGES)]
 _LONGEST_NUMBER = 100
+_Round = tuple[str, str]
+"""An instance and a ballot."""
 
 
 class StepFinder:
     def __init__(self, scheduler: Scheduler, arrivals: Arrivals, patterns: Mapping[str, str]) -> None:
         self._scheduler = scheduler
         self._arrivals = arrivals
-        self._readers = {kind: StepReader(re.compile(pattern)) for kind, pattern in patterns.items()}
+        readers = {kind: StepReader(re.compile(pattern)) for kind, pattern in patterns.items()}
+        self._readers = [(keywords_of(reader.pattern)[0], kind, reader) for kind, reader in readers.items()]
         self._steps: list[PrintedStep] = []
-        self._decisions: set[tuple[str, str]] = set()
-        """The instance and ballot of each."""
+        self._taken = 0
+        self._decisions: dict[_Round, int] = {}
+        """How many steps had come before each."""
         self._last_learned: dict[int, str] = {}
         """Node -> instance."""
+        self._waits: dict[str, list[tuple[StepWait, set[_Round]]]] = {}
+        """By the kind of step, each with the rounds that have counted for it."""
         arrivals.on_reply = self._on_reply
 
+    def wait_for(self, waits: Iterable[StepWait]) -> None:
+        self._waits = {}
+        for wait in waits:
+            self._waits.setdefault(wait.kind, []).append((wait, set()))
+
     def read(self, node: int, lines: bytes) -> None:
-        thread = self._scheduler.thread_in_call()
-        party = self._arrivals.party(node, thread.process.pid if thread else 0)
         for line in searchable_lines(lines):
-            found = []
-            for kind, reader in self._readers.items():
-                if first := first_match(reader.pattern, line):
-                    found += [(match.start(), kind, reader.fields(match)) for match in matches_from(first)]
-            found.sort(key=itemgetter(0))
+            found = [
+                (match.start(), kind, reader.fields(match))
+                for keyword, kind, reader in self._readers
+                if keyword in line and (first := first_match(reader.pattern, line))
+                for match in matches_from(first)
+            ]
+            if not found:
+                continue
+            if len(found) > 1:
+                found.sort(key=itemgetter(0))
+            thread = self._scheduler.thread_in_call()
+            party = self._arrivals.party(node, thread.process.pid if thread else 0)
+            senders = self._arrivals.senders(party)
             for _, kind, fields in found:
-                self._add(PrintedStep(kind, party, self._arrivals.senders(party), *astuple(fields)))
+                self._add(PrintedStep(kind, party, senders, fields.agent, fields.instance, fields.ballot, fields.value))
 
     def take(self) -> tuple[PrintedStep, ...]:
         steps = tuple(self._steps)
+        self._taken += len(steps)
         self._steps.clear()
         return steps
 
     def _on_reply(self, party: Party) -> None:
-        if not self._scheduler.watched.isdisjoint(_REPLIES):
+        if REPLIED in self._waits:
             self._add(PrintedStep(REPLIED, party, self._arrivals.senders(party)))
 
     def _add(self, step: PrintedStep) -> None:
+        is_urgent = step.kind == LEARNED and self._note_decision(step)
         self._steps.append(step)
-        is_news = self._note_decision(step) if step.kind == LEARNED else step.kind == REPLIED
-        if is_news or EACH + step.kind in self._scheduler.watched:
+        for wait, rounds in self._waits.get(step.kind, ()):
+            is_urgent = is_urgent or self._ends(wait, rounds, step)
+        if is_urgent:
             self._scheduler.report(step.party.node, STEP)
 
     def _note_decision(self, step: PrintedStep) -> bool:
-        """Returns whether it may be the instance's first, or its learner may have skipped instances."""
-        decision = (step.instance, step.ballot)
-        is_first = not step.instance or decision not in self._decisions
-        self._decisions.add(decision)
+        """Returns whether it ends a wait for a learner that skips instances."""
+        self._decisions.setdefault((step.instance, step.ballot), self._taken + len(self._steps))
         previous = self._last_learned.get(step.party.node, "")
         self._last_learned[step.party.node] = step.instance
-        return is_first or not _is_next(previous, step.instance)
+        return SKIPPED in self._waits and not _is_next(previous, step.instance)
+
+    def _ends(self, wait: StepWait, rounds: set[_Round], step: PrintedStep) -> bool:
+        if not step.instance and step.kind == LEARNED:  # only the scheduler numbers such instances
+            return True
+        if wait.instance and step.instance and step.instance != wait.instance:
+            return False
+        own = (step.instance, step.ballot)
+        if wait.recent_steps is not None and self._decisions[own] < self._taken - wait.recent_steps:
+            return False
+        rounds.add(own)
+        return len(rounds) >= wait.count
 
 
 def _is_next(previous: str, instance: str) -> bool:

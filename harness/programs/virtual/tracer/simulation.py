@@ -133,12 +133,10 @@ class TracedSimulation(Simulation):
 
     # -- time
 
-    def run(self, until_ns: int, watched: frozenset[str]) -> None:
-        """Run until that time or a watched event, and check the nodes' limits now and then."""
+    def _run_until(self, until_ns: int) -> None:
+        """It checks the nodes' limits now and then."""
         scheduler = self.scheduler
         step_ns = CHECK_EVERY_NS
-        scheduler.watched = watched
-        scheduler.sites.watch(watched)
         while True:
             check_at_ns = scheduler.now - scheduler.now % CHECK_EVERY_NS + step_ns
             try:

@@ -29,8 +29,8 @@ class TracedPlayer(Player):
         self._stops_always = stops_always
         self._moments = None
         super().__init__(faults)
-        self._is_stopped = False
-        self._tracer = SimpleNamespace(watched=frozenset(), thread_in_call=lambda: None, report=self._report)
+        self._is_stopped = True
+        self._tracer = SimpleNamespace(thread_in_call=lambda: None, report=self._report)
         arrivals = SimpleNamespace(party=Party, senders=lambda party: ())
         self._finder = StepFinder(self._tracer, arrivals, PATTERNS)
         if has_clients:
@@ -49,9 +49,10 @@ class TracedPlayer(Player):
         self._is_stopped = True
 
     def reads(self, node, line):
-        self._tracer.watched = self.scheduler.watched_kinds
-        if STEP not in self._tracer.watched:
+        if STEP not in self.scheduler.watched_kinds:
             return
+        if self._is_stopped:
+            self._finder.wait_for(self.backend.step_waits())
         self.lines += 1
         self._is_stopped = self._stops_always
         self._finder.read(node, f"{line}\n".encode())
@@ -71,6 +72,10 @@ def generated_lines(rng):
                 yield from ((node, f"promised {scope} {ballot}") for node in rng.sample(range(3), rng.randint(0, 3)))
             yield from ((node, f"accepted {instance} {ballot}") for node in rng.sample(range(3), rng.randint(1, 3)))
         yield from ((node, f"learned {instance}") for node in rng.sample(range(3), rng.choice((1, 2, 3, 3, 3))))
+        if rng.random() < 0.3:
+            yield rng.randrange(3), f"learned {rng.randint(1, instance)}"
+        if rng.random() < 0.3:
+            yield rng.randrange(3), f"accepted {rng.randint(1, instance)} {ballot}"
 
 
 def generated_faults(rng):
@@ -81,8 +86,8 @@ def generated_faults(rng):
     return [cut(episode, stage, event(), until=event(), target="step:author") for episode, stage in stages]
 
 
-@pytest.mark.parametrize("has_clients", [False, True])
-def test_skipped_stops_change_nothing(has_clients):
+@pytest.mark.parametrize(("has_clients", "share_of_stops"), [(False, 0.2), (True, 0.8)])
+def test_skipped_stops_change_nothing(has_clients, share_of_stops):
     lines = stops = effects = 0
     for seed in range(25):
         faults = generated_faults(random.Random(seed))
@@ -95,4 +100,4 @@ def test_skipped_stops_change_nothing(has_clients):
         stops += lazy.stops
         effects += len(lazy.effects)
     assert effects > 200
-    assert stops < 0.8 * lines
+    assert stops < share_of_stops * lines
