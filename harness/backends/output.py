@@ -73,13 +73,16 @@ def open_streams(terminal: bool) -> tuple[list[int], list[int]]:
 class _StampedFile:
     """A file of lines with timestamps. It has a beginning, a thinned middle, and an end that is thinned when it is full."""
 
-    def __init__(self, path: Path, decimals: int, patterns: Sequence[str]) -> None:
+    def __init__(self, path: Path, decimals: int, patterns: Sequence[str], *, is_buffered: bool) -> None:
         self.path = path
+        self.is_buffered = is_buffered
+        self._unwritten: list[bytes] = []
         self._needed = NeededLines(patterns)
         self._middle_bytes = 0
         self._is_full = False
         """Whether needed lines have been lost."""
         self.decimals = decimals
+        self._stamp_format = b"%%%d.%df " % (len("99999.") + decimals, decimals)
         self._file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
         self._size = os.fstat(self._file).st_size
         self._lines = self._count_lines()
@@ -88,21 +91,42 @@ class _StampedFile:
 
     def shift(self, shift_s: float) -> None:
         """Subtract this from every timestamp."""
-        text = STAMP.sub(lambda stamp: self._stamp(float(stamp[1]) - shift_s), self.path.read_bytes().decode("latin-1"))
+
+        def shifted(stamp: re.Match[str]) -> str:
+            seconds = round(float(stamp[1]) - shift_s, self.decimals) or 0.0  # no negative zero
+            return (self._stamp_format % seconds).decode()
+
+        self.flush()
+        text = STAMP.sub(shifted, self.path.read_bytes().decode("latin-1"))
         os.ftruncate(self._file, 0)
         self._size = os.write(self._file, text.encode("latin-1"))
 
     def append(self, lines: bytes, seconds: float, pid: int) -> None:
-        stamp = self._stamp(seconds).encode()
+        stamp = self._stamp_format % seconds
+        count = lines.count(b"\n")
+        is_whole = lines.endswith(b"\n")
         # Each newline begins another line, unless it is the last byte.
-        stamped = stamp + lines[:-1].replace(b"\n", b"\n" + stamp) + lines[-1:]
+        stamped = stamp + lines.replace(b"\n", b"\n" + stamp, count - is_whole)
         if pid != self._last_pid:
             self._authors.note(self._lines, pid)
             self._last_pid = pid
-        self._lines += lines.count(b"\n")
-        self._size += os.write(self._file, stamped)
-        if self._size > FIRST_BYTES + self._middle_bytes + 2 * LAST_BYTES and lines.endswith(b"\n"):
+        self._lines += count
+        self._size += len(stamped)
+        self._unwritten.append(stamped)
+        if not self.is_buffered:
+            self.flush()
+        if self._size > FIRST_BYTES + self._middle_bytes + 2 * LAST_BYTES and is_whole:
+            self.flush()
             self._thin()
+
+    def flush(self) -> None:
+        if not self._unwritten:
+            return
+        data = b"".join(self._unwritten)
+        self._unwritten.clear()
+        self._authors.flush()
+        while data:  # after a short write, the next one says why
+            data = data[os.write(self._file, data) :]
 
     def _thin(self) -> None:
         """Move the needed lines before the last ``LAST_BYTES`` to the middle, and drop the others."""
@@ -133,12 +157,9 @@ class _StampedFile:
         self._lines = earlier + len(kept)
 
     def close(self) -> None:
+        self.flush()
         os.close(self._file)
         self._authors.close()
-
-    def _stamp(self, seconds: float) -> str:
-        width = len("99999.") + self.decimals
-        return f"{seconds:z{width}.{self.decimals}f} "
 
     def _count_lines(self) -> int:
         return len(STAMP.findall(self.path.read_bytes().decode("latin-1"))) if self._size else 0
@@ -169,6 +190,7 @@ class OutputLog:
     """The log of one process. ``log_events``: name -> regular expression.
 
     ``started_ns``: time 0 on the clock ``now_ns``. ``patterns``: the lines that match these are never dropped.
+    If it ``is_buffered``, the file is complete only after ``flush``.
     """
 
     def __init__(
@@ -179,6 +201,8 @@ class OutputLog:
         now_ns: Callable[[], int],
         decimals: int = 3,
         patterns: Sequence[str] = (),
+        *,
+        is_buffered: bool = False,
     ) -> None:
         self._patterns = patterns
         self._events = {name: re.compile(pattern.encode(), re.MULTILINE) for name, pattern in log_events.items()}
@@ -189,7 +213,7 @@ class OutputLog:
         self.mask = Mask({})
         """Applied to the stored log and for ``on_lines``, so that no secret gets into a site, and from there into a plan."""
         self._streams: dict[Hashable, _Stream] = {}
-        self._stored = _StampedFile(path, decimals, patterns)
+        self._stored = _StampedFile(path, decimals, patterns, is_buffered=is_buffered)
         self._unmasked: _StampedFile | None = None
         """The copy for the checks, once masking has changed a line."""
 
@@ -211,6 +235,8 @@ class OutputLog:
         The parts of a line are joined only if they have the same ``stream``.
         """
         now_ns = self._now_ns()
+        if stream not in self._streams and data.endswith(b"\n"):
+            return self._take_lines(data, now_ns, pid)
         source = self._streams.get(stream) or _Stream()
         text_ns = source.written_ns
         may_end_late = source.unfinished and now_ns - text_ns > LATE_NEWLINE_NS and b"\n" in data[:4]
@@ -241,10 +267,10 @@ class OutputLog:
         if len(lines) > LONGEST_WHOLE_LINE:
             parts = lines.split(b"\n")
             lines = b"\n".join(self._abridged(line) if len(line) > LONGEST_WHOLE_LINE else line for line in parts)
-        masked = self.mask.data(lines[:-1]) + b"\n"
+        masked = self.mask.data(lines[:-1]) + b"\n" if self.mask else lines
         self._append(lines, at_ns, pid, masked)
         self.on_lines(_without_colours(masked))
-        return self._matching_events(_without_colours(lines))
+        return self._matching_events(_without_colours(lines)) if self._events else []
 
     def end(self) -> None:
         """Append the unfinished lines. The last has no newline, which marks it as cut off; the others say so."""
@@ -260,6 +286,11 @@ class OutputLog:
     def note(self, line: str) -> None:
         self._append(line.encode() + b"\n", self._now_ns())
 
+    def flush(self) -> None:
+        self._stored.flush()
+        if self._unmasked:
+            self._unmasked.flush()
+
     def close(self) -> None:
         for file in self._files():
             file.close()
@@ -270,12 +301,18 @@ class OutputLog:
     def _append(self, lines: bytes, at_ns: int, pid: int = UNKNOWN, masked: bytes | None = None) -> None:
         if masked is None:
             masked = lines
-        if masked != lines and self._unmasked is None and (copy := start_copy(self._stored.path)):
-            self._unmasked = _StampedFile(copy, self._stored.decimals, self._patterns)
+        elif masked != lines and self._unmasked is None:
+            self._start_unmasked_copy()
         seconds = max(0, at_ns - self._started_ns) / 1e9
         if self._unmasked:
             self._unmasked.append(lines, seconds, pid)
         self._stored.append(masked, seconds, pid)
+
+    def _start_unmasked_copy(self) -> None:
+        stored = self._stored
+        stored.flush()
+        if copy := start_copy(stored.path):
+            self._unmasked = _StampedFile(copy, stored.decimals, self._patterns, is_buffered=stored.is_buffered)
 
     def _matching_events(self, lines: bytes) -> list[str]:
         if not any(first_match(pattern, lines) for pattern in self._events.values()):

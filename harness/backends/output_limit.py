@@ -23,14 +23,16 @@ class OutputLimit:
     """A leaky bucket, which a node's output fills and time drains."""
 
     def __init__(self, allowance: Allowance) -> None:
-        self._allowance = allowance
+        self._write_s = 1 / allowance.writes
+        self._lines = allowance.lines
+        self._bytes = allowance.megabytes << 20
+        self._burst_s = allowance.burst_s
         self._empty_at_s = 0.0
 
     def is_exceeded_by(self, data: bytes, now_s: float) -> bool:
-        writes, lines, megabytes, burst_s = self._allowance
-        cost_s = max(1 / writes, data.count(b"\n") / lines, len(data) / (megabytes << 20))
+        cost_s = max(self._write_s, data.count(b"\n") / self._lines, len(data) / self._bytes)
         self._empty_at_s = max(self._empty_at_s, now_s) + cost_s
-        return self._empty_at_s > now_s + burst_s
+        return self._empty_at_s > now_s + self._burst_s
 
 
 def prints_too_much(node: str, log_name: str) -> str:

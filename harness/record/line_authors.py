@@ -26,14 +26,22 @@ class AuthorWriter:
     def __init__(self, log: Path) -> None:
         self._path = _file_for(log)
         self._file: BinaryIO | None = None
+        self._unwritten: list[bytes] = []
 
     def note(self, position: int, pid: int) -> None:
+        self._unwritten.append(b"%d %d\n" % (position, pid))
+
+    def flush(self) -> None:
+        if not self._unwritten:
+            return
         if self._file is None:
             self._path.parent.mkdir(exist_ok=True)
             self._file = self._path.open("ab", buffering=0)
-        self._file.write(b"%d %d\n" % (position, pid))
+        self._file.write(b"".join(self._unwritten))
+        self._unwritten.clear()
 
     def close(self) -> None:
+        self.flush()
         if self._file is not None:
             self._file.close()
 

@@ -263,8 +263,13 @@ def steps_in(pattern: re.Pattern[str], hits: Iterable[_Hit]) -> list[Printed]:
     return [Printed(line, match, reader.fields(match)) for line, first in hits for match in matches_from(first)]
 
 
+_PLAIN_LINE = re.compile(rb"[ -~]*+(?<!%s)\n" % re.escape(NO_NEWLINE.encode()))
+
+
 def searchable_lines(printed: bytes) -> list[str]:
     """Complete lines that a program has just printed, in the form in which ``LogFile.search`` will see them."""
+    if _PLAIN_LINE.fullmatch(printed):
+        return [printed.decode()]
     text = without_ansi(decoded(printed)).removesuffix("\n")
     return [searchable(trimmed(f"{line}\n")) for line in text.split("\n")]
 

@@ -25,11 +25,12 @@ class StepReader:
         self.pattern = pattern
         self._groups = [groups_of(pattern, field) for field in FIELDS]
         self._has_single_groups = all(len(names) <= 1 for names in self._groups)
+        self._first_groups = [pattern.groupindex[names[0]] if names else 0 for names in self._groups]
 
     def fields(self, match: re.Match[str]) -> StepFields:
         line = match.string
         if self._has_single_groups and line.isascii() and "\\" not in line:  # nothing needs to be joined or escaped
-            texts = [(match[names[0]] or "").strip(PADDING) if names else "" for names in self._groups]
+            texts = [(match[group] or "").strip(PADDING) if group else "" for group in self._first_groups]
             fields = StepFields(*texts)
             if not fields.instance or is_plain_number(fields.instance):
                 return fields

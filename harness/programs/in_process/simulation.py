@@ -43,6 +43,7 @@ _HELPER = "from multiprocessing.resource_tracker import main;"
 
 class InProcessSimulation(Simulation):
     supervisor: Supervisor  # type: ignore[assignment]
+    buffers_logs = True
 
     def __init__(self, setup: Setup, python: Python, clients: Clients) -> None:
         directory = Path(setup.directory)

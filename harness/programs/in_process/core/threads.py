@@ -1,4 +1,4 @@
-"""Threads and processes. A thread is a greenlet, which gives control back to the scheduler's whenever it waits.
+"""Threads and processes. A thread is a greenlet. Whenever it waits, it runs the scheduler and switches to the next one.
 
 A killed thread is never resumed, so none of its ``finally`` blocks or finalizers run.
 """
@@ -40,11 +40,13 @@ _wait_numbers = count(1)
 class _Cpu:
     """The state of the one real thread."""
 
-    __slots__ = ("asyncio", "expected", "hub", "thread")
+    __slots__ = ("asyncio", "expected", "hub", "thread", "turns")
 
     def __init__(self) -> None:
         self.hub = getcurrent()
-        """The greenlet of the scheduler and of the harness's requests."""
+        """The greenlet of the harness's requests."""
+        self.turns: Any = None
+        """The scheduler's generator of the threads that run next."""
         self.thread: Thread
         """The thread that runs, or ran last."""
         self.expected: BaseException | None = None
@@ -92,9 +94,13 @@ def program_frames(frame: FrameType | None) -> Iterator[FrameType]:
         frame = frame.f_back
 
 
+def _is_in_program() -> bool:
+    return getcurrent() is not cpu.hub and not (cpu.turns and cpu.turns.gi_running)
+
+
 def _users_line(innermost: FrameType) -> str:
     """The user's own code says more than an installed package."""
-    if getcurrent() is cpu.hub:
+    if not _is_in_program():
         return ""
     frames = [
         frame
@@ -123,7 +129,14 @@ class GreenletScheduler(Scheduler):
         self.ready = _NoDescriptors()  # type: ignore[assignment]
 
     def thread_in_call(self) -> Thread | None:
-        return None if getcurrent() is cpu.hub else cpu.thread
+        return cpu.thread if _is_in_program() else None
+
+    def run(self, until_ns: int) -> None:
+        cpu.turns = self._turns(until_ns)
+        for thread in cpu.turns:
+            starting = thread
+            while starting:
+                starting = starting.take_turn()
 
 
 class Process(tracee.Process):
@@ -201,7 +214,6 @@ class Thread(tracee.Thread):
         self.rows = process.supervisor.log.rows
         self.interpreter = process.interpreter
         self.greenlet = greenlet(body, cpu.hub)
-        self.coroutine = iter(self._take_turn, False)  # type: ignore[assignment]
         self.name = "python"
         self.locals: list[Callable[[], dict[Thread, Any] | None]] = []
         """Weak references to the attributes of each ``threading.local`` object that it has used."""
@@ -231,27 +243,36 @@ class Thread(tracee.Thread):
 
     # -- turns
 
-    def _take_turn(self) -> bool:
+    def take_turn(self) -> Any:
+        """In the hub, it returns any new thread that must start next."""
         cpu.thread = self
         if self.interpreter is not Active.interpreter:
             self.interpreter.activate()
-        self.greenlet.switch()
-        return True
+        return self.greenlet.switch()
 
     def end_turn(self) -> None:
         """CPython keeps asyncio's loop and task with the real thread, so each greenlet takes its own away."""
-        asyncio = cpu.asyncio
-        if asyncio is None or (loop := asyncio._get_running_loop()) is None:
-            cpu.hub.switch()
+        try:
+            following = next(cpu.turns, None)
+        except BaseException as error:
+            end_run(error)
+        if following is self:
             return
-        task = asyncio._swap_current_task(loop, None)
-        hooks = sys.get_asyncgen_hooks()
-        asyncio._set_running_loop(None)
-        cpu.hub.switch()
-        asyncio._set_running_loop(loop)
-        sys.set_asyncgen_hooks(*hooks)
-        if task is not None:
-            asyncio._swap_current_task(loop, task)
+        asyncio = cpu.asyncio
+        loop = asyncio and asyncio._get_running_loop()
+        if asyncio and loop is not None:
+            task = asyncio._swap_current_task(loop, None)
+            hooks = sys.get_asyncgen_hooks()
+            asyncio._set_running_loop(None)
+        if following is not None and following.greenlet:
+            following.take_turn()
+        else:  # a new greenlet would build on the stack of the one that starts it
+            cpu.hub.switch(following)
+        if asyncio and loop is not None:
+            asyncio._set_running_loop(loop)
+            sys.set_asyncgen_hooks(*hooks)
+            if task is not None:
+                asyncio._swap_current_task(loop, task)
 
     def finish(self, result: Any) -> Any:
         """Take the result of shared code, which is a generator if it has to wait."""

@@ -11,7 +11,7 @@ time without changing what happens, so a run does not depend on how often the ha
 import heapq
 import random
 import select
-from collections.abc import Callable
+from collections.abc import Callable, Generator
 from typing import Any, Final, Protocol
 
 from harness.programs.virtual.kernel.tracee import Process, Thread, Waiting
@@ -47,6 +47,9 @@ _TIME: Final = 0
 
 class ActivityInterface(Protocol):
     """Implemented in ``tracer/activity.py``."""
+
+    may_rest: dict[Process, None]
+    """While it is empty, ``cluster_waits`` has nothing to do."""
 
     def call_begins(self, thread: Thread, first_argument: int) -> None: ...
 
@@ -122,8 +125,13 @@ class Scheduler:
             self.events.append((node, kind))
             self.causes[node, kind] = self.running
 
-    def run(self, until_ns: int) -> None:  # noqa: C901
-        """Run threads and timers until that time, or until there is a watched event.
+    def run(self, until_ns: int) -> None:
+        """Run threads and timers until that time, or until there is a watched event."""
+        for thread in self._turns(until_ns):
+            next(thread.coroutine, None)
+
+    def _turns(self, until_ns: int) -> Generator[Thread]:  # noqa: C901
+        """Fires the timers, and yields each thread that gets a turn.
 
         This loop runs once per turn, so it uses local variables and is not split into methods.
         """
@@ -136,7 +144,9 @@ class Scheduler:
         activity = self.activity
         pop = heapq.heappop
         self._drop_stale_timers()
-        self._resume_suspended()
+        suspended, self.suspended = self.suspended, None
+        if suspended and suspended.alive and not suspended.machine.holds.park_if_held(suspended, new_turn=False):
+            yield suspended
         skip_poll = False
         while not events and self.now < until_ns:
             # 1. Handle the descriptors that the last turn or timer has made ready.
@@ -148,14 +158,14 @@ class Scheduler:
                 if not runnable:
                     continue  # an action may have made another descriptor ready
             skip_poll = False
-            if activity is not None and not runnable:
+            if not runnable and activity is not None and activity.may_rest:
                 activity.cluster_waits()
             if runnable and not (timers and timers[0][_TIME] <= self.now):
                 # 2. Unless a timer is due, give a random thread a turn.
                 chosen = int(draw() * len(runnable)) if len(runnable) > 1 else 0
                 thread = self.running = runnable.pop(chosen)
                 if thread.alive and not (thread.machine.holds.active and thread.machine.holds.park_if_held(thread)):
-                    next(thread.coroutine, None)
+                    yield thread
             elif timers and timers[0][_TIME] < until_ns:
                 # 3. Otherwise fire the earliest timer.
                 time_ns, _, action, arguments = pop(timers)
@@ -170,12 +180,6 @@ class Scheduler:
                 skip_poll = not ready  # a timeout touches no descriptor, so the next poll would be empty too
             else:
                 self.now = until_ns
-
-    def _resume_suspended(self) -> None:
-        """Let the thread that caused the last watched event finish its turn."""
-        thread, self.suspended = self.suspended, None
-        if thread is not None and thread.alive and not thread.machine.holds.park_if_held(thread, new_turn=False):
-            next(thread.coroutine, None)
 
     def _drop_stale_timers(self) -> None:
         """Drop the timers of waits that have already ended. With long timeouts, they would otherwise pile up."""

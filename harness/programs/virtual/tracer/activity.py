@@ -1,7 +1,7 @@
 """Records the file of ``harness/record/activity.py``. It only looks at the tracer's state, so a run is the same without it."""
 
 from collections import Counter
-from collections.abc import Iterable
+from itertools import starmap
 from pathlib import Path
 
 from harness.programs.virtual.calls import futexes
@@ -28,15 +28,18 @@ _SLEEPS = _numbers("nanosleep clock_nanosleep")
 _SELECTS = _numbers("select pselect6")
 _EPOLL_WAITS = _numbers("epoll_wait epoll_pwait")
 _FUTEX = NUMBERS["futex"]
+_MAY_SLEEP = _SLEEPS | _SELECTS | {_FUTEX}
 _WAKES = (futexes.WAKE, futexes.WAKE_BITSET, futexes.WAKE_OP)
-_WAITS = (Act.WAIT, Act.TIMED_WAIT, Act.SLEEP)
+_WAITS = frozenset({Act.WAIT, Act.TIMED_WAIT, Act.SLEEP})
 _LOCAL_CHANNELS = (Stream, KernelSocket)
 _WHOLE_PROCESS = 0
+_BUFFERED_ROWS = 1000
 
 
 class ActivityRecorder:
     def __init__(self, directory: Path) -> None:
         self._file = (directory / FILE).open("wb")
+        self._rows: list[tuple[int, int, int, int, int]] = []
         self._last_rows: dict[Process, tuple[int, Act]] = {}
         self._followed: dict[Thread, Act] = {}
         """The threads that have printed or received -> what they did last."""
@@ -47,7 +50,7 @@ class ActivityRecorder:
         self._active: set[Process] = set()
         self._active_nodes: set[Machine] = set()
         """These have done something since their last rest."""
-        self._may_rest: dict[Process, None] = {}
+        self.may_rest: dict[Process, None] = {}
 
     def printed(self, thread: Thread) -> None:
         if thread.machine.is_node:
@@ -93,7 +96,7 @@ class ActivityRecorder:
     def request_ends(self, process: Process) -> None:
         self._requests[process] -= 1
         if process in self._active:
-            self._may_rest[process] = None
+            self.may_rest[process] = None
 
     def sent(self, thread: Thread) -> None:
         self.add(thread, Act.SEND)
@@ -121,35 +124,38 @@ class ActivityRecorder:
             self.add(thread, Act.STORE)
 
     def waits(self, thread: Thread) -> None:
-        if not thread.machine.is_node or not _is_idle(thread):
+        if not thread.machine.is_node or thread.is_delayed or thread.syscall in _WRITES:
             return
-        self._may_rest[thread.process] = None
-        if thread in self._followed and (act := self._kind_of_wait(thread)) != self._followed[thread]:
+        self.may_rest[thread.process] = None
+        previous = self._followed.get(thread)
+        if previous is None:
+            return
+        act = Act.WAIT if thread.deadline is None else Act.TIMED_WAIT
+        if thread.syscall in _MAY_SLEEP and thread.deadline is not None and self._sleeps(thread):
+            act = Act.SLEEP
+        if act is not previous:
             self.add(thread, act)
 
-    def _kind_of_wait(self, thread: Thread) -> Act:
-        if thread.deadline is None:
-            return Act.WAIT
-        selects_nothing = thread.syscall in _SELECTS and not self._selected.get(thread)
-        awaits_lock = thread.syscall == _FUTEX and has_short_timeout(thread)
-        if thread.syscall in _SLEEPS or selects_nothing or awaits_lock:
-            return Act.SLEEP
-        return Act.TIMED_WAIT
+    def _sleeps(self, thread: Thread) -> bool:
+        if thread.syscall in _SELECTS:
+            return not self._selected.get(thread)
+        return thread.syscall != _FUTEX or has_short_timeout(thread)
 
     def cluster_waits(self) -> None:
         """No thread can run, so each that had something to read has been woken."""
-        if not self._may_rest:
-            return
-        for process in self._may_rest:
-            if process in self._active and self._are_at_rest((process,)):
+        resting = [process for process in self.may_rest if self._is_at_rest(process)]
+        self.may_rest.clear()
+        for process in resting:
+            if process in self._active:
                 self._active.remove(process)
                 self._write(process, _WHOLE_PROCESS, Act.REST)
-        for process in self._may_rest:
+        for process in resting:
             machine = process.machine
-            if machine in self._active_nodes and process.threads and self._are_at_rest(machine.processes):
+            if machine not in self._active_nodes or not process.threads:
+                continue
+            if len(machine.processes) == 1 or all(map(self._is_at_rest, machine.processes)):
                 self._active_nodes.remove(machine)
                 self._write(process, _WHOLE_PROCESS, Act.NODE_REST)
-        self._may_rest.clear()
 
     def ended(self, process: Process, code: int) -> None:
         if process.machine.is_node and not process.from_hook:
@@ -158,11 +164,12 @@ class ActivityRecorder:
         self._last_rows.pop(process, None)
 
     def close(self) -> None:
+        self._flush()
         self._file.close()
 
     def add(self, thread: Thread, act: Act) -> None:
         process = thread.process
-        if self._last_rows.get(process) == (thread.tid, act) or process.from_hook or not thread.machine.is_node:
+        if not thread.machine.is_node or self._last_rows.get(process) == (thread.tid, act) or process.from_hook:
             return
         if thread in self._followed or act is Act.RECEIVE:
             self._followed[thread] = act
@@ -178,20 +185,19 @@ class ActivityRecorder:
             self._active_nodes.add(process.machine)
             self._write(process, -process.pid, act)
 
-    def _are_at_rest(self, processes: Iterable[Process]) -> bool:
-        for process in processes:
-            for thread in process.threads:
-                if not thread.waits or thread.is_delayed or thread.syscall in _WRITES:  # ``_is_idle``, inlined
-                    return False
-            if self._requests.get(process):
+    def _is_at_rest(self, process: Process) -> bool:
+        for thread in process.threads:
+            if not thread.waits or thread.is_delayed or thread.syscall in _WRITES:
                 return False
-        return True
+        return not self._requests.get(process)
 
     def _write(self, process: Process, tid: int, act: Act) -> None:
         machine = process.machine
         self._last_rows[process] = (tid, act)
-        self._file.write(ROW.pack(machine.scheduler.now, machine.number, process.pid, tid, act))
+        self._rows.append((machine.scheduler.now, machine.number, process.pid, tid, act))
+        if len(self._rows) > _BUFFERED_ROWS:
+            self._flush()
 
-
-def _is_idle(thread: Thread) -> bool:
-    return thread.waits and not thread.is_delayed and thread.syscall not in _WRITES
+    def _flush(self) -> None:
+        self._file.write(b"".join(starmap(ROW.pack, self._rows)))
+        self._rows.clear()

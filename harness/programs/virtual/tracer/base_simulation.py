@@ -79,6 +79,9 @@ class Simulation(ABC):
     A node runs one or more *programs*, each with all the processes that it forks. ``name`` selects one, and None all.
     """
 
+    buffers_logs = False
+    """Whether the logs are written only before each reply. A run that ends otherwise then loses their last lines."""
+
     def __init__(self, setup: Setup, supervisor: SupervisorInterface) -> None:
         """The subclass must then give each node its disk."""
         self.setup = setup
@@ -144,6 +147,7 @@ class Simulation(ABC):
 
     def reply(self, result: Any) -> Reply:
         """The answer to a request, with all that has happened since the last one."""
+        self._flush_logs()
         reply = Reply(
             result,
             self.scheduler.now,
@@ -160,6 +164,15 @@ class Simulation(ABC):
         self.accidents.clear()
         self.logged.clear()
         return reply
+
+    def _flush_logs(self) -> None:
+        try:
+            for program in self._running.values():
+                program.log.flush()
+            for log in self._closed_logs:
+                log.flush()
+        except OSError as error:
+            raise Disturbed(f"the logs could not be written: {error.strerror}") from error
 
     # -- what depends on how programs are executed
 
@@ -300,9 +313,9 @@ class Simulation(ABC):
         started_ns = self.scheduler.now if self._started_ns is None else self._started_ns
         events = self.setup.log_events if machine.is_node else {}
         path = self.directory / "logs" / log_name
-        log = OutputLog(
-            path, events, started_ns, lambda: self.scheduler.now, decimals=6, patterns=self.setup.line_patterns
-        )
+        now_ns = partial(getattr, self.scheduler, "now")
+        patterns = self.setup.line_patterns
+        log = OutputLog(path, events, started_ns, now_ns, decimals=6, patterns=patterns, is_buffered=self.buffers_logs)
         log.mask = self.network.mask
 
         def report_sites(lines: bytes) -> None:

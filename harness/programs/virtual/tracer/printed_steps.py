@@ -6,9 +6,9 @@ from operator import itemgetter
 
 from harness.programs.virtual.kernel.scheduler import Scheduler
 from harness.programs.virtual.network.arrivals import Arrivals
-from harness.record.line_matches import keywords_of, matches_from
+from harness.record.line_matches import matches_from
 from harness.record.log_lines import searchable_lines
-from harness.record.pattern_search import first_match
+from harness.record.pattern_search import first_match, longest_keyword
 from harness.record.step_fields import StepReader
 from nemesis.triggers.printed_steps import LEARNED, REPLIED, SKIPPED, STEP, Party, PrintedStep, StepWait
 
@@ -22,7 +22,7 @@ class StepFinder:
         self._scheduler = scheduler
         self._arrivals = arrivals
         readers = {kind: StepReader(re.compile(pattern)) for kind, pattern in patterns.items()}
-        self._readers = [(keywords_of(reader.pattern)[0], kind, reader) for kind, reader in readers.items()]
+        self._readers = [(longest_keyword(reader.pattern), kind, reader) for kind, reader in readers.items()]
         self._steps: list[PrintedStep] = []
         self._taken = 0
         self._decisions: dict[_Round, int] = {}
