@@ -13,7 +13,7 @@ from itertools import count
 from typing import Any, Protocol, cast
 
 from benchmarks.schedules.safety import Safety
-from harness.programs.virtual.network.arrivals import Arrivals, Message
+from harness.programs.virtual.network.arrivals import Arrivals, Lane
 from nemesis.backend_interface import AgentView, Evidence, FaultHost, LinkRule
 from nemesis.faults.active_links import Links
 from nemesis.faults.clients import HOLD, RELEASE, TRICKLE
@@ -216,12 +216,15 @@ class ModelledCluster:
         def is_lost(was_dropped: bool) -> bool:
             return target.incarnation != incarnations[1] or (was_dropped and incarnations[0] in source.powerless)
 
-        def deliver() -> None:
+        def deliver(*_: object) -> None:
             if not self._is_tcp:
-                self._arrivals.note_received(Party(target.number), senders)
+                lane.target.note_received(senders)
             self._handle(target, lambda agent: agent.receive(content))
 
-        senders = () if self._is_tcp else self._arrivals.note_sent(Party(source.number))
+        ends = self._arrivals.endpoint(source.number), self._arrivals.endpoint(target.number)
+        lane = Lane(self._arrivals, *ends, deliver, connection=link if self._is_tcp else None)
+        lane.is_lost = is_lost if self._is_tcp else None
+        senders = () if self._is_tcp else lane.source.note_sent()
         delays_ns = self._links.fate(*link, self.now)
         if self._is_tcp:  # it sends again what was lost
             delays_ns = delays_ns[:1] or (2 * RECONNECT_NS,)
@@ -229,9 +232,7 @@ class ModelledCluster:
             arrives_ns = self.now + LATENCY_NS + delay_ns
             if self._is_tcp:
                 arrives_ns = self._last_arrival_ns[link] = max(arrives_ns, self._last_arrival_ns.get(link, arrives_ns))
-            message = Message(Party(link[0]), Party(link[1]), deliver, [0, 0, 0], is_datagram=not self._is_tcp)
-            message.is_lost = is_lost if self._is_tcp else None
-            self._arrivals.send(arrives_ns, message)
+            lane.send(arrives_ns, None, [0, 0, 0])
 
     # -- what the scheduler observes
 

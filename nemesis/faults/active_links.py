@@ -18,13 +18,16 @@ Rules
 Not injected: damaged messages (a frame arrives whole or not at all), and loss in a pipe.
 """
 
+from collections import defaultdict
 from collections.abc import Sequence
+from operator import attrgetter
 from typing import NamedTuple
 
 from harness.text.plurals import plural
 from nemesis.backend_interface import Evidence, LinkRule
 from nemesis.faults import KINDS
 from nemesis.faults.messages import Link, OnMessages, Tally
+from nemesis.faults.partition import Cut
 
 UNTOUCHED = (0,)
 LOST: tuple[int, ...] = ()
@@ -75,6 +78,60 @@ class _LinkFault(NamedTuple):
     links: set[Link]
 
 
+class LinkRules:
+    """The rules on one link, sorted by what they act on. The object stays valid while faults come and go."""
+
+    __slots__ = ("_in_pipes", "_on_packets", "cuts", "on_send", "resetting", "rules")
+
+    def __init__(self) -> None:
+        self.set(())
+
+    def set(self, rules: tuple[OnMessages, ...]) -> None:
+        self.rules = rules
+        self._in_pipes = [rule for rule in rules if rule.only_delays]
+        self._on_packets = [rule for rule in rules if not (rule.inside and rule.only_delays)]
+        self.on_send = [rule for rule in self._on_packets if not rule.acts_on_arrival]
+        self.resetting = [rule for rule in rules if rule.may_reset]
+        self.cuts = [rule for rule in rules if rule.acts_on_arrival and isinstance(rule, Cut)]
+        """The partitions that act at the end of the link."""
+
+    def copies(self, now_ns: int) -> list[int]:
+        """The extra delay in ns of each copy of a message sent now."""
+        copies = [0]
+        for rule in self.on_send:
+            rule.tally.seen += 1
+            copies = rule.apply(copies, now_ns)
+            if not copies:
+                for later in self._on_packets[self._on_packets.index(rule) + 1 :]:
+                    later.tally.dropped_earlier[rule.fault] = later.tally.dropped_earlier.get(rule.fault, 0) + 1
+                break
+        return copies
+
+    def count_arrival(self) -> None:
+        """A message has reached the end of the link. It may have been sent before the link's faults began."""
+        for cut in self.cuts:
+            cut.tally.seen += 1
+
+    def cut_between(self, sender_pid: int, receiver_pid: int) -> Cut | None:
+        for cut in self.cuts:
+            if cut.stops(sender_pid, receiver_pid):
+                return cut
+        return None
+
+    def lateness_ns(self, now_ns: int, sender_pid: int, receiver_pids: Sequence[int]) -> int:
+        """The delay of a message sent now through one of a node's pipes, which never lose or repeat one."""
+        copies = [0]
+        for rule in self._in_pipes:
+            if not rule.inside or any(rule.applies_between(sender_pid, pid) for pid in receiver_pids):
+                rule.tally.seen += 1
+                copies = rule.apply(copies, now_ns)
+        return copies[0]
+
+    def resets_connection(self) -> bool:
+        """Whether TCP data that ``copies`` has not lost must be replaced by a reset of its connection."""
+        return any(rule.resets_connection() for rule in self.resetting)
+
+
 class Links:
     """The active link faults of one run. ``seed`` is the plan's."""
 
@@ -82,6 +139,8 @@ class Links:
         self.seed = seed
         self.by_link: dict[Link, tuple[OnMessages, ...]] = {}
         """The rules on each faulted link, in the order they act; empty when no link fault is active."""
+        self.rules_on: defaultdict[Link, LinkRules] = defaultdict(LinkRules)
+        """The same for any link. A caller may keep the values."""
         self._faults: dict[int, _LinkFault] = {}
         """By the fault's index in the plan."""
 
@@ -91,16 +150,25 @@ class Links:
         Parameters must include defaults (``fault_params``).
         """
         for rule in rules:
-            fault = self._faults.setdefault(rule.fault, _LinkFault(rule.kind, Tally(), set()))
+            if rule.fault not in self._faults:
+                self._faults[rule.fault] = _LinkFault(rule.kind, Tally(), set())
+            fault = self._faults[rule.fault]
             link = (rule.source, rule.target)
             key = f"{self.seed}/link/{rule.source}>{rule.target}/{rule.stream}"
             active = self._activate(rule, fault.tally, key)
             fault.links.add(link)
             fault.tally.links = len(fault.links)
-            self.by_link[link] = tuple(sorted((*self.by_link.get(link, ()), active), key=lambda other: other.stage))
+            self._set(link, sorted((*self.by_link.get(link, ()), active), key=attrgetter("stage")))
         if not rules:
             return {"links": 0, "untouched": "it matched no link"}
         return {"links": len({(rule.source, rule.target) for rule in rules})}
+
+    def _set(self, link: Link, rules: list[OnMessages]) -> None:
+        self.rules_on[link].set(tuple(rules))
+        if rules:
+            self.by_link[link] = tuple(rules)
+        else:
+            self.by_link.pop(link, None)
 
     def _activate(self, rule: LinkRule, tally: Tally, key: str) -> OnMessages:
         return _on_messages(rule.kind)(rule, tally, key)
@@ -111,11 +179,7 @@ class Links:
             return {}
         kind, tally, links = self._faults.pop(fault)
         for link in links:
-            left = tuple(rule for rule in self.by_link.get(link, ()) if rule.fault != fault)
-            if left:
-                self.by_link[link] = left
-            else:
-                self.by_link.pop(link, None)
+            self._set(link, [rule for rule in self.by_link.get(link, ()) if rule.fault != fault])
         return evidence_of(kind, tally)
 
     def so_far(self, fault: int) -> Evidence:
@@ -127,39 +191,11 @@ class Links:
 
     def fate(self, source: int, target: int, now_ns: int) -> tuple[int, ...]:
         """Extra delay in ns of each copy of a message sent now: ``(0,)`` untouched, ``()`` lost."""
-        rules = self.by_link.get((source, target))
-        if rules is None:
-            return UNTOUCHED
-        copies = [0]
-        dropped_by = rules[0].fault  # the last fault that saw the message; it is read only once no copy is left
-        for rule in rules:
-            if rule.inside and rule.only_delays:  # it is for the pipes of some processes
-                continue
-            if copies:
-                if not rule.acts_on_arrival:
-                    rule.tally.seen += 1
-                copies = rule.apply(copies, now_ns)
-                dropped_by = rule.fault
-            else:
-                rule.tally.dropped_earlier[dropped_by] = rule.tally.dropped_earlier.get(dropped_by, 0) + 1
-        return tuple(copies)
-
-    def count_arrival(self, source: int, target: int) -> None:
-        """A message has reached the end of the link. It may have been sent before the link's faults began."""
-        for rule in self.by_link.get((source, target), ()):
-            if rule.acts_on_arrival:
-                rule.tally.seen += 1
+        link = (source, target)
+        return tuple(self.rules_on[link].copies(now_ns)) if link in self.by_link else UNTOUCHED
 
     def lateness_ns(self, node: int, now_ns: int, sender_pid: int = 0, receiver_pids: Sequence[int] = ()) -> int:
-        """The delay of a message sent now through one of the node's pipes, which never lose or repeat one."""
-        copies = [0]
-        for rule in self.by_link.get((node, node), ()):
-            applies = not rule.inside or any(rule.applies_between(sender_pid, pid) for pid in receiver_pids)
-            if rule.only_delays and applies:
-                rule.tally.seen += 1
-                copies = rule.apply(copies, now_ns)
-        return copies[0]
+        return self.rules_on[node, node].lateness_ns(now_ns, sender_pid, receiver_pids)
 
     def resets_connection(self, source: int, target: int) -> bool:
-        """Whether TCP data that ``fate`` has not lost must be replaced by a reset of its connection."""
-        return any(rule.resets_connection() for rule in self.by_link.get((source, target), ()))
+        return self.rules_on[source, target].resets_connection()

@@ -15,6 +15,7 @@ from nemesis.faults.traits import Trait
 class ClientReset(OnMessages):
     effect = "dropped"
     stage = 7
+    may_reset = True
 
     def apply(self, copies: list[int], now_ns: int) -> list[int]:
         return copies

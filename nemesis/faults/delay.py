@@ -16,7 +16,7 @@ class Delay(OnMessages):
         self.delay_ns = int(params["delay_ns"])
 
     def apply(self, copies: list[int], now_ns: int) -> list[int]:
-        if self.limit_reached():
+        if self.limit and self.limit_reached():
             return copies
         self.count_effect()
         return [extra + self.delay_ns + int(self.draw() * self.jitter_ns) for extra in copies]

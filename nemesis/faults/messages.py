@@ -3,7 +3,7 @@
 A link is directed: (source id, target id). All clients together count as one endpoint, ``CLIENTS``.
 """
 
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from itertools import product
 from typing import Any, ClassVar
@@ -62,7 +62,7 @@ class Tally:
         """Index of another fault -> the number of messages that it dropped before they reached this fault."""
         self.affected = 0
         """Messages that this fault changed in any way."""
-        self.effects: Counter[str] = Counter()
+        self.effects: defaultdict[str, int] = defaultdict(int)
         """Effect (``dropped``, ``delayed``, …) -> messages."""
 
 
@@ -77,6 +77,8 @@ class OnMessages:
     stage: ClassVar[int]
     """Several faults on one link act in the order of their stages."""
     only_delays: ClassVar[bool] = False
+    may_reset: ClassVar[bool] = False
+    """Whether ``resets_connection`` applies."""
     acts_on_arrival = False
     """Whether it decides a message's fate at the end of the link. It then counts the messages there."""
     no_effect_reason: ClassVar[str] = "by chance it affected none of the {count} messages on its links"
@@ -116,8 +118,9 @@ class OnMessages:
         return 0 < self.limit <= self.tally.affected
 
     def count_effect(self) -> None:
-        self.tally.affected += 1
-        self.tally.effects[self.effect] += 1
+        tally = self.tally
+        tally.affected += 1
+        tally.effects[self.effect] += 1
 
     def apply(self, copies: list[int], now_ns: int) -> list[int]:
         """Return the extra delay in ns of each remaining copy. An empty list means that the message is lost."""

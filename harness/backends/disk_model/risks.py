@@ -37,7 +37,7 @@ class RiskFinder:
         self._restart = Moment(data=0, names=0)
         # Ordered sets. They may still hold files that have been synced since.
         self._changed: dict[Inode, None] = {}
-        self._changed_since_send: dict[Inode, None] = {}
+        self.changed_since_send: dict[Inode, None] = {}
         self._failed: dict[Inode, None] = {}
         self.inherited: dict[Inode, None] = {}
         """The files that an earlier incarnation has left unsynced."""
@@ -47,11 +47,11 @@ class RiskFinder:
         if stat.S_ISREG(inode.mode) or inode.is_folder:
             self._changed.pop(inode, None)
             self._changed[inode] = None
-            self._changed_since_send[inode] = None
+            self.changed_since_send[inode] = None
 
     def forget(self, inode: Inode) -> None:
         self._changed.pop(inode, None)
-        self._changed_since_send.pop(inode, None)
+        self.changed_since_send.pop(inode, None)
 
     def failed(self, inode: Inode) -> None:
         self._failed[inode] = None
@@ -64,10 +64,10 @@ class RiskFinder:
 
     def sent(self) -> None:
         """The node has sent a message. Only the first message after each change is reported."""
-        if self._changed_since_send:
-            for inode in self._prune_and_list_unsynced(self._changed_since_send, _NOW):
+        if self.changed_since_send:
+            for inode in self._prune_and_list_unsynced(self.changed_since_send, _NOW):
                 self._report(disk_risks.SEND_UNSYNCED, inode)
-            self._changed_since_send.clear()
+            self.changed_since_send.clear()
 
     def opened(self, inode: Inode) -> None:
         """A file is also at risk if the name of a folder above it is."""

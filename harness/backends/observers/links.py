@@ -76,10 +76,10 @@ class ObservedLinks(Links):
         apply = active.apply
 
         def apply_and_compare(copies: list[int], now_ns: int) -> list[int]:
-            counted = tally.effects.total()
+            counted = sum(tally.effects.values())
             self._copies = apply(list(copies), now_ns)
             findings.messages += 1
-            findings.claimed += tally.effects.total() - counted
+            findings.claimed += sum(tally.effects.values()) - counted
             findings.changed += _is_as_promised(rule, copies, self._copies)
             return self._copies
 

@@ -167,7 +167,7 @@ def test_partition_has_an_effect_once_it_has_stopped_a_message(is_held, counter)
     assert (cut.spread_ns, cut.window_ns) == (3, 4)
     assert not took_effect("partition", NAMES, links.so_far(0))
     links.fate(0, 1, 0)  # this message is counted when it arrives, like one that was sent before the partition
-    links.count_arrival(0, 1)
+    links.rules_on[0, 1].count_arrival()
     cut.count_stopped(is_held=is_held)
     assert links.so_far(0) == {"links": 1, "messages": 1, "dropped": 0, counter: 1}
     assert took_effect("partition", NAMES, links.remove(0))

@@ -40,7 +40,6 @@ from harness.record.file_operations import MAX_OPERATIONS, FileOperation
 from nemesis.backend_interface import Evidence
 from nemesis.draws import stream
 from nemesis.faults.disks import LAST_ERROR
-from nemesis.faults.messages import CLIENTS
 from nemesis.faults.power import OUT_OF_ORDER
 
 SYNC_TIMES_NS = (200_000, 1_000_000, 1_000_000, 5_000_000)
@@ -115,11 +114,12 @@ class Disk:
         if self.steps.situations is not None:
             self.steps.situations.on_restart()
 
-    def sent(self, target: Machine, arrives_ns: int | None) -> None:
-        """The node has sent a message."""
-        self.volume.risks.sent()
+    def sent(self, reaches_client_ns: int | None) -> None:
+        """The node has sent a message. Only one that is on its way to a client has a time."""
+        if self.volume.risks.changed_since_send:
+            self.volume.risks.sent()
         if self.steps.situations is not None:
-            self.steps.situations.sent(arrives_ns if target.number == CLIENTS else None)
+            self.steps.situations.sent(reaches_client_ns)
 
     # -- calls at which a fault may be aimed
 

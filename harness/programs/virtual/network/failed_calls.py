@@ -19,8 +19,8 @@ class FailedCalls:
         self._errors: dict[_Attempt, int] = {}
         self._successes: set[_Attempt] = set()
 
-    def note(self, machine: str, call: str, target: Target, error: int = 0) -> None:
-        """An ``error`` of 0 is a success."""
+    def note(self, machine: str, call: str, target: Target, error: int = 0) -> bool:
+        """An ``error`` of 0 is a success. Returns whether one is remembered, so that no further call need be noted."""
         attempt = (machine, call, target)
         if not error:
             if len(self._successes) < MAX_REMEMBERED or attempt in self._failures:
@@ -28,6 +28,7 @@ class FailedCalls:
         elif len(self._failures) < MAX_REMEMBERED or attempt in self._failures:
             self._failures[attempt] += 1
             self._errors[attempt] = error
+        return attempt in self._successes
 
     def sentences(self) -> list[str]:
         """The most frequent first."""

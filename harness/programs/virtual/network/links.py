@@ -4,10 +4,10 @@ IPv6 sockets work with the loopback address, the wildcard and IPv4-mapped addres
 """
 
 import errno
-import math
 import socket
 import struct
 from collections.abc import Callable
+from math import log
 from pathlib import Path
 from statistics import mode
 from typing import Any, ClassVar
@@ -29,12 +29,11 @@ from harness.programs.virtual.network.multicast import is_group
 from harness.programs.virtual.network.severing import Severing
 from harness.programs.virtual.network.socket_options import Key, Options
 from harness.programs.virtual.network.withholding import Withholding
-from harness.record.redaction.masking import Mask
+from harness.record.redaction.masking import CONTEXT_BYTES, Mask
 from harness.record.scrubbing import WIRE
 from nemesis.backend_interface import Evidence
-from nemesis.faults.active_links import UNTOUCHED, Links
+from nemesis.faults.active_links import Links
 from nemesis.plan.data import Virtual
-from nemesis.tolerance.fault_model import TCP
 
 Address = tuple[str, int]
 WILDCARDS = ("0.0.0.0", "::")
@@ -69,7 +68,65 @@ _SOCKADDR_IN6_BYTES = 28
 _MIN_SOCKADDR_IN6_BYTES = 24  # without the scope id
 PREVIEW_BYTES = 120
 LONG_PREVIEW_BYTES = 1024
+_KEPT_BYTES = PREVIEW_BYTES + CONTEXT_BYTES
 _PRINTABLE = bytes(code if 32 <= code < 127 else ord(".") for code in range(256))
+_PREVIEW = 6
+"""Its index in the row of a message."""
+
+
+class Link:
+    """The way from one machine to another, or to itself."""
+
+    __slots__ = ("_draw", "_has_long_previews", "_network", "_transports", "is_loopback", "rules", "source", "target")
+
+    def __init__(self, network: Network, source: Machine, target: Machine) -> None:
+        self._network = network
+        self.source = source
+        self.target = target
+        self.is_loopback = source is target
+        self.rules = network.links.rules_on[source.number, target.number]
+        self._draw: Callable[[], float] | None = None
+        self._transports: set[str] | None = None
+        """The set that its messages count for, if it joins nodes."""
+        self._has_long_previews = False
+        if source.is_node and target.is_node:
+            self._transports = network.loopback_transports if self.is_loopback else network.transports
+            self._has_long_previews = network.has_long_previews
+
+    def delays(self) -> list[int]:
+        """Return the latency of each delivered copy of a packet sent now.
+
+        There are none if it is lost, and several if it is duplicated.
+        """
+        network = self._network
+        extras = self.rules.copies(network.scheduler.now) if self.rules.on_send else [0]
+        if self.is_loopback:
+            return extras
+        if not extras or not self.target.powered:
+            return []
+        draw = self._draw
+        if draw is None:
+            draw = self._draw = network.scheduler.stream(f"link/{self.source.name}/{self.target.name}").random
+        latency_ns = MIN_LATENCY_NS - int(network.jitter_ns * log(1.0 - draw()))  # exponentially distributed
+        return [latency_ns + extra for extra in extras]
+
+    def record(self, sent_ns: int, arrives_ns: int | None, data: bytes, transport: str) -> WireRow:
+        """Add a message to the record for the space-time diagram. ``Network.flush`` makes its previews."""
+        network = self._network
+        size = len(data)
+        row = ["message", sent_ns, arrives_ns, self.source.name, self.target.name, size, data[:_KEPT_BYTES]]
+        if size > PREVIEW_BYTES and self._has_long_previews:
+            row.append(data[: LONG_PREVIEW_BYTES + CONTEXT_BYTES])
+        network.wire.append(row)
+        network.messages += 1
+        network.bytes += size
+        if self._transports is not None:
+            self._transports.add(transport)
+            network.messages_until_mark -= 1
+            if not network.messages_until_mark:
+                network.messages_until_mark = MESSAGES_PER_MARK
+                network.scheduler.report(self.source.number, TRAFFIC_MARK)
+        return row
 
 
 class Network:
@@ -97,7 +154,7 @@ class Network:
         self.contacts = ContactLog()
         self.failed_calls = FailedCalls()
         self.messages = self.bytes = 0
-        self._messages_of_nodes = 0
+        self.messages_until_mark = MESSAGES_PER_MARK
         self.transports: set[str] = set()
         """Those that have carried a message from one node to another."""
         self.loopback_transports: set[str] = set()
@@ -107,20 +164,20 @@ class Network:
         self._draw_split = scheduler.stream("splits").random
         self._next_port: dict[Machine | None, int] = {}
         """With a shared localhost, all machines count under the key None."""
-        self._jitter_ns = scheduler.stream("network").choice(MEAN_JITTERS_NS)
-        self._draws: dict[tuple[Machine, Machine], Callable[[], float]] = {}
+        self.jitter_ns = scheduler.stream("network").choice(MEAN_JITTERS_NS)
+        self._links_between: dict[tuple[Machine, Machine], Link] = {}
         self.mask = Mask({})
         """Keeps secrets out of the previews of messages."""
         self.has_long_previews = False
         """Whether the record shows more of the messages between nodes, so that the checks can find values in them."""
-        self._wire: list[WireRow] = []
+        self.wire: list[WireRow] = []
         self._wire_file = (directory / WIRE).open("wb", buffering=0)
 
     def configure(self, virtual: Virtual) -> None:
         self.split_share = virtual.split_share
         self.buffer_bytes = virtual.socket_buffer_bytes
         if virtual.typical_speeds:
-            self._jitter_ns = mode(MEAN_JITTERS_NS)
+            self.jitter_ns = mode(MEAN_JITTERS_NS)
         for sock in self.sockets:
             sock.option_changed()
 
@@ -134,26 +191,11 @@ class Network:
             source.has_sought_peer = True
         return self.machines[ip]
 
-    def delays(self, source: Machine, target: Machine) -> list[int]:
-        """Return the latency of each delivered copy of a packet sent now.
-
-        There are none if it is lost, and several if it is duplicated.
-        """
-        if source is target:
-            return list(self.links.fate(source.number, source.number, self.scheduler.now))
-        extras = self.links.fate(source.number, target.number, self.scheduler.now)
-        if not extras or not target.powered:
-            return []
-        draw = self._draws.get((source, target))
-        if draw is None:
-            draw = self._draws[source, target] = self.scheduler.stream(f"link/{source.name}/{target.name}").random
-        jitter_ns = -int(self._jitter_ns * math.log(1 - draw()))  # exponentially distributed
-        latency_ns = MIN_LATENCY_NS + jitter_ns
-        return [latency_ns] if extras is UNTOUCHED else [latency_ns + extra for extra in extras]
-
-    def exempts_from_buffer(self) -> bool:
-        """Whether the datagram that is arriving was held. All of those must arrive, however many come at once."""
-        return self.arrivals is not None and self.arrivals.is_resuming
+    def link(self, source: Machine, target: Machine) -> Link:
+        link = self._links_between.get((source, target))
+        if link is None:
+            link = self._links_between[source, target] = Link(self, source, target)
+        return link
 
     def remove_links(self, fault: int) -> Evidence:
         if self.arrivals is not None:
@@ -204,7 +246,7 @@ class Network:
         bound = self.bound if with_accepted else self.bound_by_call
         receivers = [sock for sock in bound.get((machine, kind, port), ()) if sock.covers(ip)]
         if len(receivers) > 1:
-            receivers.sort(key=lambda sock: sock.local_ip in WILDCARDS)
+            receivers.sort(key=lambda sock: sock.local[0] in WILDCARDS)
         return receivers
 
     def cut_power(self, machine: Machine) -> None:
@@ -214,36 +256,28 @@ class Network:
 
     # -- the record for the space-time diagram
 
-    def record_message(
-        self, sent_ns: int, arrives_ns: int | None, source: Machine, target: Machine, data: bytes, transport: str = TCP
-    ) -> WireRow:
-        if source.is_node and target.is_node:
-            (self.loopback_transports if source is target else self.transports).add(transport)
-            self._messages_of_nodes += 1
-            if not self._messages_of_nodes % MESSAGES_PER_MARK:
-                self.scheduler.report(source.number, TRAFFIC_MARK)
-        self.messages += 1
-        self.bytes += len(data)
-        row = ["message", sent_ns, arrives_ns, source.name, target.name, len(data), self._preview(data, PREVIEW_BYTES)]
-        if self.has_long_previews and len(data) > PREVIEW_BYTES and source.is_node and target.is_node:
-            row.append(self._preview(data, LONG_PREVIEW_BYTES))
-        self._wire.append(row)
-        return row
-
-    def _preview(self, data: bytes, size: int) -> str:
-        return self.mask.excerpt(data, 0, size).translate(_PRINTABLE).decode()
-
     def record_sync(self, began_ns: int, machine: Machine, name: str) -> None:
-        self._wire.append(["sync", began_ns, self.scheduler.now, machine.name, name])
+        self.wire.append(["sync", began_ns, self.scheduler.now, machine.name, name])
 
     def flush(self) -> None:
-        self._wire_file.write(msgspec.json.Encoder().encode_lines(self._wire))
-        self._wire.clear()
+        self._make_previews([row for row in self.wire if len(row) > _PREVIEW])
+        self._wire_file.write(msgspec.json.Encoder().encode_lines(self.wire))
+        self.wire.clear()
+
+    def _make_previews(self, rows: list[WireRow]) -> None:
+        """Replace the first bytes of each message with printable text. Most batches have no secret at all."""
+        mask = self.mask if self.mask and self.mask.may_occur_in(b"".join(row[-1] for row in rows)) else None
+        long_rows = [row for row in rows if len(row) > _PREVIEW + 1]
+        for batch, index, size in ((rows, _PREVIEW, PREVIEW_BYTES), (long_rows, _PREVIEW + 1, LONG_PREVIEW_BYTES)):
+            for row in batch:
+                data = row[index][:size] if mask is None else mask.excerpt(row[index], 0, size)
+                row[index] = data.translate(_PRINTABLE).decode()
 
 
 class InetSocket(Queue):
     """The base of TCP and UDP sockets: addresses and options."""
 
+    __slots__ = ("family", "local", "network", "options", "remote", "requested", "user_pid")
     kind: ClassVar[int]
     is_socket = True
 
@@ -289,12 +323,10 @@ class InetSocket(Queue):
 
     def covers(self, ip: str) -> bool:
         """Whether the socket receives packets for this address, directly or through a wildcard."""
-        if ip == self.local[0] and ip not in WILDCARDS:
-            return True
-        is_ipv6 = ":" in ip
-        if self.local_ip == "::":
-            return is_ipv6 or not self.option(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY)
-        return self.local_ip == ip or (self.local_ip == "0.0.0.0" and not is_ipv6)
+        own_ip, _ = self.local
+        if own_ip == "::":
+            return ":" in ip or not self.option(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY)
+        return own_ip == ip or (own_ip == "0.0.0.0" and ":" not in ip)
 
     def bind(self, address: Address) -> None:
         """Bind the socket as bind(2) does; port 0 picks a free port. Raises OSError."""
@@ -391,11 +423,11 @@ class InetSocket(Queue):
         return "127.0.0.1" if ip.startswith("127.") else self.machine.address
 
     def release_port(self) -> None:
-        key = (self.machine, self.kind, self.local_port)
+        key = (self.machine, self.kind, self.local[1])
         for bound in (self.network.bound, self.network.bound_by_call):
-            if self in bound.get(key, ()):
-                del bound[key][self]
-                if not bound[key]:
+            if (sockets := bound.get(key)) and self in sockets:
+                del sockets[self]
+                if not sockets:
                     del bound[key]
 
     def unbind(self) -> None:

@@ -46,6 +46,8 @@ _FIRST_FIREWALL_OPTION = 64
 
 
 class Options:
+    __slots__ = ("_family", "_kind", "values")
+
     def __init__(self, family: int, kind: int) -> None:
         self._family = family
         self._kind = kind

@@ -14,7 +14,6 @@ import os
 import select
 import socket
 from _socket import socket as RawSocket
-from contextlib import suppress
 from types import GeneratorType
 
 from harness.programs.virtual.kernel.descriptors import DONT_WAIT, NO_FLAGS, PEEK, Result
@@ -23,6 +22,7 @@ from harness.programs.virtual.kernel.machine import Machine
 from harness.programs.virtual.kernel.streams import Stream, kernel_option, queued_bytes
 from harness.programs.virtual.kernel.tracee import Spans, Thread, Waiting, signed, unsigned
 from harness.programs.virtual.kernel.waiting import raise_sigpipe
+from harness.programs.virtual.network.arrivals import ARRIVAL, WireRow
 from harness.programs.virtual.network.contacts import Traffic
 from harness.programs.virtual.network.links import (
     CLOSE,
@@ -73,7 +73,9 @@ GIVE_UP_NS = 925 * 10**9
 GIVE_UP_CONNECTING_NS = 127 * 10**9
 
 MAX_BACKLOG = 4096
+_CANNOT_SEND = frozenset({NEW, LISTENING, CLOSED})
 _INLINE = (socket.SOL_SOCKET, socket.SO_OOBINLINE)
+_LINGER = (socket.SOL_SOCKET, socket.SO_LINGER)
 _LOW_WATER = (socket.SOL_SOCKET, socket.SO_RCVLOWAT)
 _STARTS_KEEPALIVE = (None, (socket.SOL_SOCKET, socket.SO_KEEPALIVE), (socket.IPPROTO_TCP, socket.TCP_KEEPIDLE))
 
@@ -94,6 +96,12 @@ class TcpSocket(InetSocket):
     system call, and return what its handler does (``calls/table.py``).
     """
 
+    # CPython is slow to find the attributes and methods of an object that has this many in a dictionary.
+    __slots__ = (
+        "_backlog", "_connect_failed", "_connect_returned", "_connection_lost", "_defers_writes", "_doublings",
+        "_keepalive", "_listener", "_received", "_sent_fin", "error", "last_sent_ns", "peer", "state", "tap", "target",
+        "traffic", "transmitter", "window",
+    )  # fmt: skip
     kind = socket.SOCK_STREAM
 
     def __init__(self, machine: Machine, family: int) -> None:
@@ -106,7 +114,7 @@ class TcpSocket(InetSocket):
         self.window: SendWindow = SendWindow(self)
         self.transmitter: Transmitter = Transmitter(self)
         self._received = ReceiveBuffer(self)
-        self._keepalive = Keepalive(self)
+        self._keepalive: Keepalive | None = None
         self.last_sent_ns = 0
         self.traffic = Traffic()
         self.tap: Tap | None = None
@@ -136,10 +144,13 @@ class TcpSocket(InetSocket):
         """Apply one socket option, or all of them if ``key`` is None."""
         if key in (None, SEND_BUFFER, RECEIVE_BUFFER):
             self._resize_buffers()
+        if not self.options.values:
+            return
         if _LOW_WATER in self.options.values:
             self._received.low_water_bytes = min(self.option(*_LOW_WATER), self._received.capacity_bytes)
             self._received.deliver()
         if self.state == OPEN and key in _STARTS_KEEPALIVE and self.option(socket.SOL_SOCKET, socket.SO_KEEPALIVE):
+            self._keepalive = self._keepalive or Keepalive(self)
             self._keepalive.start()
 
     def _resize_buffers(self) -> None:
@@ -233,7 +244,7 @@ class TcpSocket(InetSocket):
         return -errno.EISCONN if returned or self.state == LISTENING else 0
 
     def _begin_handshake(self, thread: Thread, fd: int, address: Address) -> None:
-        self.target = self.route(address)
+        self._aim_at(self.route(address))
         self.remote = destination(address)
         remote_ip, _ = self.remote
         port = self.local_port or self.network.free_port(self.machine, self.kind)
@@ -246,6 +257,10 @@ class TcpSocket(InetSocket):
         self.last_sent_ns = self.machine.scheduler.now
         self._plug(thread, fd)  # the socket becomes writable when the handshake ends
         self.transmitter.send(SYN)
+
+    def _aim_at(self, target: Machine) -> None:
+        self.target = target
+        self.transmitter.link = self.network.link(self.machine, target)
 
     def disconnect(self, thread: Thread, fd: int) -> TcpSocket:
         """Replace this socket by an unconnected one with the same options.
@@ -341,14 +356,18 @@ class TcpSocket(InetSocket):
 
     def room_bytes(self) -> int:
         """How much a send can take without waiting."""
-        return 0 if self.window.plugged else max(self.window.size_bytes - self.window.in_flight_bytes, 1)
+        window = self.window
+        if window.plugged:
+            return 0
+        room = window.size_bytes - window.in_flight_bytes
+        return room if room > 0 else 1
 
     def send(self, thread: Thread, fd: int, data: bytes, flags: int) -> Result:
         if self.tap is not None and self.state == OPEN and self.tap.before_send(thread, data):
             return self._send_after_trigger(thread, fd, data, flags)
-        if self.state in (NEW, LISTENING, CLOSED) or self._sent_fin:
+        if self.state in _CANNOT_SEND or self._sent_fin:
             return self._send_error(thread, fd, flags)
-        done = self._send_what_fits(thread, fd, data, 0, flags)
+        done = self.queue(thread, fd, data[: self.room_bytes()], flags)
         if done == len(data):
             return done
         if self.blocks(thread, fd, flags):
@@ -373,19 +392,16 @@ class TcpSocket(InetSocket):
             raise_sigpipe(thread, flags)
         return -error
 
-    def _send_what_fits(self, thread: Thread, fd: int, data: bytes, start: int, flags: int) -> int:
-        part = data[start : start + self.room_bytes()]
-        if part:
-            self.queue(thread, fd, part, flags)
-        return len(part)
-
-    def queue(self, thread: Thread, fd: int, data: bytes, flags: int = 0, *, is_deferred: bool = False) -> None:
-        """Send bytes that a call has accepted. Deferred writes may exceed the window by a page."""
+    def queue(self, thread: Thread, fd: int, data: bytes, flags: int = 0, is_deferred: bool = False) -> int:
+        """Send bytes that a call has accepted, and return their number. Deferred writes may exceed the window by a page."""
+        size = len(data)
+        if not size:
+            return 0
         thread.sent_on = self
         self.traffic.has_sent = True
         if self.state == CLOSED:
-            return
-        machine = self.machine
+            return size
+        machine, window, transmitter = self.machine, self.window, self.transmitter
         scheduler = machine.scheduler
         machine.log_data(thread, data)
         machine.usage.note_contact()
@@ -393,20 +409,22 @@ class TcpSocket(InetSocket):
             self.tap.on_sent(thread, data)
         if machine.observer is not None:
             machine.observer.sent(None if is_deferred else thread, self, data)
-        self.window.in_flight_bytes += len(data)
+        window.in_flight_bytes += size
         self.last_sent_ns = scheduler.now
         if flags & OUT_OF_BAND:  # only the last byte is urgent
-            if len(data) > 1:
-                self.transmitter.send(data[:-1])
-            self.transmitter.send(Urgent(data[-1:]))
+            if size > 1:
+                transmitter.send(data[:-1])
+            transmitter.send(Urgent(data[-1:]))
         else:
-            self.transmitter.send(data)
+            transmitter.send(data)
         if machine.disk is not None:
-            machine.disk.sent(self.target, self.transmitter.last_arrival_ns if self.transmitter.is_idle() else None)
+            reaches_client = not self.target.is_node and transmitter.is_idle()
+            machine.disk.sent(transmitter.last_arrival_ns if reaches_client else None)
         if "sent" in scheduler.watched:
             scheduler.report(machine.number, "sent")
-        if self.window.in_flight_bytes >= self.window.size_bytes and self.state == OPEN and not self.window.plugged:
+        if window.in_flight_bytes >= window.size_bytes and self.state == OPEN and not window.plugged:
             self._on_full_window(thread, fd)
+        return size
 
     def _on_full_window(self, thread: Thread, fd: int) -> None:
         self._plug(thread, fd)
@@ -442,7 +460,7 @@ class TcpSocket(InetSocket):
                 return done or error
             if self.state != OPEN or self._sent_fin or thread.process.files.get(signed(fd)) is not self:
                 return done or self._send_error(thread, fd, flags)
-            done += self._send_what_fits(thread, fd, data, done, flags)
+            done += self.queue(thread, fd, data[done : done + self.room_bytes()], flags)
         return done
 
     def shutdown(self, thread: Thread, fd: int, how: int) -> Result:
@@ -478,8 +496,8 @@ class TcpSocket(InetSocket):
         self.unbind()
         if not may_still_have_descriptor:
             self.machine.known_files.pop(self._file_key, None)
-        linger = self.options.values.get((socket.SOL_SOCKET, socket.SO_LINGER), bytes(8))
-        lingers_for_zero_s = any(linger[:4]) and not any(linger[4:])  # struct linger: enabled, seconds
+        linger = self.options.values.get(_LINGER)
+        lingers_for_zero_s = linger and any(linger[:4]) and not any(linger[4:])  # struct linger: enabled, seconds
         abruptly = left_data_unread or self._received.unread or lingers_for_zero_s
         state = self.state
         self.state = CLOSED
@@ -493,8 +511,10 @@ class TcpSocket(InetSocket):
     def _drain(self) -> None:
         """Read the leftover bytes, so that closing the tracer's end does not look like a reset."""
         if self.end is not None:
-            with suppress(OSError):
+            try:
                 self.end.recv(2 * PLUG_BYTES, DONT_WAIT)
+            except OSError:
+                return
 
     # -- faults
 
@@ -531,10 +551,9 @@ class TcpSocket(InetSocket):
         if self.state == ACCEPTING and self.transmitter.unsent and self.peer is not None:
             self.peer._retransmit_syn_later()  # the SYN-ACK will never be sent now
         for sock in (self, *self.items):
-            sock.transmitter.powered_off = True
+            sock.transmitter.lose_power()
             sock._connection_lost = True
             sock.state = CLOSED
-            sock.transmitter.unsent.clear()
             sock.unbind()
 
     # -- what keepalive needs
@@ -545,17 +564,17 @@ class TcpSocket(InetSocket):
         return max(self.transmitter.last_arrival_ns, from_peer_ns)
 
     def keepalive_gives_up_after_ns(self) -> float:
-        return self._keepalive.gives_up_after_ns()
+        return (self._keepalive or Keepalive(self)).gives_up_after_ns()
 
     def probe_peer(self) -> bool:
         """Send a keepalive probe, and return whether it is acknowledged. Both can be lost, but take no time."""
         assert self.peer is not None
-        if self.transmitter.is_silenced or not self.network.delays(self.machine, self.target):
+        if self.transmitter.is_silenced or not self.transmitter.link.delays():
             return False
         if self.peer._connection_lost:
             self._answer_with_reset()
             return False
-        return bool(self.network.delays(self.target, self.machine))
+        return bool(self.network.link(self.target, self.machine).delays())
 
     # -- arriving segments and the handshake
 
@@ -564,22 +583,25 @@ class TcpSocket(InetSocket):
             return limit_ms * 10**6
         return GIVE_UP_CONNECTING_NS if self.state == CONNECTING else GIVE_UP_NS
 
-    def has_open_peer(self) -> bool:
-        return self.target.powered and self.peer is not None and self.peer.state != CLOSED
+    def arrive(self, segment: Segment, row: WireRow | None) -> None:
+        """A segment of this socket reaches the other machine.
 
-    def arrive(self, segment: Segment) -> None:
-        """A segment of this socket reaches the other machine."""
+        Data for a connection that a node has closed, or has lost in a crash, is recorded as lost.
+        """
         peer = self.peer
+        if peer is not None and peer.state != CLOSED and self.target.powered and segment != SYN:
+            if peer.tap is None:
+                peer.receive(segment)
+            else:
+                peer.tap.on_arrival(segment)
+            return
+        if row is not None and self.target.is_node:
+            row[ARRIVAL] = None
         if not self.target.powered:  # keep trying, so that the rebooted machine can answer with a reset
             if self.state != CLOSED:
                 self.transmitter.send(SYN if segment == SYN else PROBE)
         elif segment == SYN:
             self._on_syn()
-        elif peer is not None and peer.state != CLOSED:
-            if peer.tap is None:
-                peer.receive(segment)
-            else:
-                peer.tap.on_arrival(segment)
         elif segment not in (FIN, RESET):
             self._answer_with_reset()
 
@@ -596,7 +618,7 @@ class TcpSocket(InetSocket):
         """Create a socket on the other machine that points back at this one."""
         peer = type(self)(self.target, family)
         peer.peer = self
-        peer.target = self.machine
+        peer._aim_at(self.machine)
         peer.state = state
         return peer
 
@@ -638,13 +660,22 @@ class TcpSocket(InetSocket):
             self.transmitter.send(SYN)
 
     def receive(self, segment: Segment) -> None:
-        if isinstance(segment, bytes) or segment == FIN:
-            if self.machine.observer is not None and self.peer is not None and isinstance(segment, bytes):
-                self.machine.observer.received(self.peer, len(segment))
-            if segment == FIN:
-                self.traffic.peer_has_closed = True
-            else:
-                self._note_data()
+        if not isinstance(segment, bytes):
+            self._receive_control(segment)
+            return
+        machine, traffic = self.machine, self.traffic
+        if machine.observer is not None and self.peer is not None:
+            machine.observer.received(self.peer, len(segment))
+        now_ns = machine.scheduler.now
+        if traffic.received_ns <= self.last_sent_ns < now_ns - LATE_NS:
+            traffic.late_ns = now_ns
+        traffic.received_ns = now_ns
+        self._received.unread.append(segment)
+        self._received.deliver()
+
+    def _receive_control(self, segment: int) -> None:
+        if segment == FIN:
+            self.traffic.peer_has_closed = True
             self._received.unread.append(segment)
             self._received.deliver()
         elif segment == RESET and self.state == CONNECTING:
@@ -677,12 +708,6 @@ class TcpSocket(InetSocket):
         self.user_pid = thread.process.pid
         if not thread.process.from_hook:
             self.network.contacts.add(thread.process.program, self, self.machine.scheduler.now)
-
-    def _note_data(self) -> None:
-        now_ns = self.machine.scheduler.now
-        if self.traffic.received_ns <= self.last_sent_ns < now_ns - LATE_NS:
-            self.traffic.late_ns = now_ns
-        self.traffic.received_ns = now_ns
 
     def _plug(self, thread: Thread, fd: int) -> None:
         """Make the descriptor unwritable, so that the program's sends and polls wait."""

@@ -53,6 +53,8 @@ class _Socket(Protocol):
 
 
 class SendWindow:
+    __slots__ = ("_socket", "delivered_bytes", "in_flight_bytes", "plugged", "size_bytes")
+
     def __init__(self, sock: _Socket) -> None:
         self._socket = sock
         self.size_bytes = WINDOW_BYTES
@@ -78,6 +80,8 @@ class SendWindow:
 
 
 class ReceiveBuffer:
+    __slots__ = ("_congested", "_socket", "capacity_bytes", "has_fin", "low_water_bytes", "unread")
+
     def __init__(self, sock: _Socket) -> None:
         self._socket = sock
         self.unread: deque[Segment] = deque()

@@ -2,16 +2,14 @@
 
 import errno
 from collections import deque
-from collections.abc import Callable
-from functools import partial
 from typing import Protocol
 
 from harness.programs.virtual.kernel.machine import Machine
-from harness.programs.virtual.network.arrivals import ARRIVAL, Message, WireRow
+from harness.programs.virtual.network.arrivals import Arrivals, Deliver, Lane, WireRow
 from harness.programs.virtual.network.links import CLOSE, Network
 from harness.programs.virtual.network.severing import Severing
 from harness.programs.virtual.network.tcp_segments import FIN, RESET, Segment
-from nemesis.faults.messages import CLIENTS
+from nemesis.tolerance.fault_model import TCP
 
 FIRST_RETRY_NS = 200_000_000
 MAX_RETRY_NS = 120 * 10**9
@@ -28,8 +26,7 @@ class _Socket(Protocol):
     target: Machine
     network: Network
 
-    def arrive(self, segment: Segment) -> None: ...
-    def has_open_peer(self) -> bool: ...
+    def arrive(self, segment: Segment, row: WireRow | None) -> None: ...
     def give_up_after_ns(self) -> int: ...
     def keepalive_gives_up_after_ns(self) -> float: ...
     def fail(self, error: int) -> None: ...
@@ -39,8 +36,18 @@ class _Socket(Protocol):
 
 
 class Transmitter:
+    __slots__ = (
+        "_awaits_retry", "_has_gap", "_holds", "_lane", "_lanes", "_late_segments", "_severed_by", "_socket",
+        "_withheld", "is_silenced", "last_arrival_ns", "link", "powered_off", "retry_ns", "unsent",
+    )  # fmt: skip
+
     def __init__(self, sock: _Socket) -> None:
         self._socket = sock
+        self.link = sock.network.link(sock.machine, sock.target)
+        self._lanes: dict[tuple[int, int], Lane] = {}
+        """By the processes at both ends."""
+        self._lane: Lane | None = None
+        """The only one, if those make no difference."""
         self.unsent: deque[tuple[int, Segment]] = deque()
         """The segments that are not on the link yet, each with the time of its ``send``."""
         self.retry_ns = FIRST_RETRY_NS
@@ -75,93 +82,76 @@ class Transmitter:
         if not self._awaits_retry:
             self._transmit()
 
+    def lose_power(self) -> None:
+        self.powered_off = True
+        self.unsent.clear()
+        for lane in self._lanes.values():
+            lane.is_lost = self._is_lost
+
+    def _is_lost(self, was_dropped: bool) -> bool:
+        """Nobody is left to send a dropped segment again."""
+        self._has_gap |= was_dropped
+        return self._has_gap
+
     def send(self, segment: Segment) -> None:
         if self.powered_off:
             return
-        sock = self._socket
-        if sock.target is sock.machine and self._is_loopback_clear():  # as on Linux, it arrives before the call returns
+        link = self.link
+        now_ns = link.source.scheduler.now
+        if link.is_loopback and not (link.rules.rules or self.unsent or self._late_segments):
             if type(segment) is bytes:
-                now_ns = sock.machine.scheduler.now
-                sock.network.record_message(now_ns, now_ns, sock.machine, sock.machine, segment)
-            sock.arrive(segment)
-        else:
-            self.unsent.append((sock.machine.scheduler.now, segment))
+                link.record(now_ns, now_ns, segment, TCP)
+            self._socket.arrive(segment, None)  # as on Linux, before the call returns
+        elif self.unsent or self._holds or self._awaits_retry:
+            self.unsent.append((now_ns, segment))
             if not self._awaits_retry:
                 self._transmit()
-
-    def _is_loopback_clear(self) -> bool:
-        """Whether no fault is on the node's link to itself, and no earlier segment is still late."""
-        machine = self._socket.machine
-        is_faulted = (machine.number, machine.number) in self._socket.network.links.by_link
-        return not (is_faulted or self.unsent or self._late_segments)
-
-    def _deliver_on_loopback(self, sent_ns: int, arrives_ns: int, segment: Segment) -> None:
-        machine = self._socket.machine
-        self.last_arrival_ns = max(self.last_arrival_ns, arrives_ns)
-        row = None
-        if type(segment) is bytes:
-            row = self._socket.network.record_message(sent_ns, self.last_arrival_ns, machine, machine, segment)
-        self._late_segments += 1
-        self._arrive_at(self.last_arrival_ns, self._arrive_late, segment, row)
-
-    def _arrive_at(
-        self, time_ns: int, arrive: Callable[[Segment], None], segment: Segment, row: WireRow | None
-    ) -> None:
-        sock = self._socket
-        arrivals = sock.network.arrivals
-        if arrivals is None:
-            sock.machine.scheduler.at(time_ns, arrive, segment)
-            return
-        own_pid, peer_pid = sock.pids()
-        source, target = arrivals.party(sock.machine.number, own_pid), arrivals.party(sock.target.number, peer_pid)
-        arrivals.send(
-            time_ns, Message(source, target, partial(arrive, segment), row, is_lost=self._is_lost, connection=self)
-        )
-
-    def _is_lost(self, was_dropped: bool) -> bool:
-        self._has_gap |= was_dropped and self.powered_off
-        return self._has_gap
-
-    def _arrive_late(self, segment: Segment) -> None:
-        self._late_segments -= 1
-        self._socket.arrive(segment)
+        elif not self._put_on_link(now_ns, segment):
+            self.unsent.append((now_ns, segment))
+            self._retry()
 
     def _transmit(self) -> None:
         """Put the unsent segments on the link, in order, until one is lost."""
-        sock = self._socket
-        scheduler = sock.machine.scheduler
-        network = sock.network
-        unsent = self.unsent
         self._awaits_retry = False
-        while unsent and not self._holds:
-            sent_ns, segment = unsent[0]
-            delays = [] if self.is_silenced else network.delays(sock.machine, sock.target)
-            if not delays:  # the link has lost it
-                self._retry(sent_ns, segment)
+        while self.unsent and not self._holds:
+            oldest = self.unsent.popleft()
+            if not self._put_on_link(*oldest):
+                self.unsent.appendleft(oldest)
+                self._retry()
                 return
-            unsent.popleft()
-            self.retry_ns = FIRST_RETRY_NS
-            if sock.target is sock.machine:
-                self._deliver_on_loopback(sent_ns, scheduler.now + min(delays), segment)
-                continue
-            if self._severed_by and self._severed_by.is_silent and segment == FIN:
-                continue
-            if (network.severings or self._severed_by) and type(segment) is bytes:
-                segment = self._part_before_break(segment)
-                if not segment:
-                    continue
-            if network.links.by_link and type(segment) is bytes and self._is_reset_by_fault():
-                segment = RESET
-                scheduler.at(scheduler.now, self.lose_connection)  # the sender's call must return first
-            arrives_ns = scheduler.now + min(delays)
-            if self._withheld or (network.withholdings and self._joins_withholding(segment)):
-                self._withheld.append((sent_ns, arrives_ns, segment))
-            else:
-                self._deliver(sent_ns, arrives_ns, segment)
 
-    def _is_reset_by_fault(self) -> bool:
-        sock = self._socket
-        return sock.network.links.resets_connection(sock.machine.number, sock.target.number)
+    def _put_on_link(self, sent_ns: int, segment: Segment) -> bool:
+        """Returns False if the link has lost it."""
+        link = self.link
+        if self.is_silenced or not (delays := link.delays()):
+            return False
+        self.retry_ns = FIRST_RETRY_NS
+        network = self._socket.network
+        arrives_ns = network.scheduler.now + (delays[0] if len(delays) == 1 else min(delays))
+        if link.is_loopback:
+            self._late_segments += 1
+        elif self._severed_by or network.severings or link.rules.resetting:
+            segment = self._after_breaks(segment)
+            if segment == b"":
+                return True
+        if (self._withheld or network.withholdings) and self._is_withheld(segment):
+            self._withheld.append((sent_ns, arrives_ns, segment))
+        else:
+            self._deliver(sent_ns, arrives_ns, segment)
+        return True
+
+    def _after_breaks(self, segment: Segment) -> Segment:
+        """What is left of a segment after the faults that break connections."""
+        if segment == FIN and self._severed_by and self._severed_by.is_silent:
+            return b""
+        if type(segment) is not bytes:
+            return segment
+        data = self._part_before_break(segment)
+        if data and self.link.rules.resets_connection():
+            scheduler = self._socket.machine.scheduler
+            scheduler.at(scheduler.now, self.lose_connection)  # the sender's call must return first
+            return RESET
+        return data
 
     def _part_before_break(self, data: bytes) -> bytes:
         """The bytes that the fault ``sever`` lets through. If those are not all, it breaks the connection."""
@@ -181,36 +171,53 @@ class Transmitter:
         return data[: nearest.room(self)]
 
     def _deliver(self, sent_ns: int, arrives_ns: int, segment: Segment) -> None:
-        sock = self._socket
-        network = sock.network
-        arrives_ns = max(self.last_arrival_ns, arrives_ns)
-        rest = segment
+        link = self.link
+        network = self._socket.network
+        if arrives_ns < self.last_arrival_ns:
+            arrives_ns = self.last_arrival_ns
+        send = (self._lane or self._current_lane(network.arrivals)).send if network.arrivals else self._send_directly
         row = None
         if type(segment) is bytes:
+            data = segment
             # Split only messages to nodes: a client that mishandles short reads would cause a false violation.
-            may_split = network.split_share and sock.target.number != CLIENTS
-            split = network.split(len(segment)) if may_split else None
-            if split:
+            may_split = network.split_share and link.target.is_node and not link.is_loopback
+            if may_split and (split := network.split(len(data))):
                 first_bytes, gap_ns = split
-                self._arrive_at(arrives_ns, sock.arrive, segment[:first_bytes], None)
+                send(arrives_ns, data[:first_bytes], None)
                 arrives_ns += gap_ns
-                rest = segment[first_bytes:]
-            row = network.record_message(sent_ns, arrives_ns, sock.machine, sock.target, segment)
+                segment = data[first_bytes:]
+            row = link.record(sent_ns, arrives_ns, data, TCP)
         self.last_arrival_ns = arrives_ns
-        self._arrive_at(arrives_ns, partial(self._arrive_recorded, row), rest, row)
+        send(arrives_ns, segment, row)
 
-    def _arrive_recorded(self, row: WireRow | None, segment: Segment) -> None:
-        """Data for a connection that the node has closed, or has lost in a crash, is recorded as lost."""
+    def _send_directly(self, arrives_ns: int, segment: Segment, row: WireRow | None) -> None:
+        self._socket.machine.scheduler.at(arrives_ns, self._receiver(), segment, row)
+
+    def _current_lane(self, arrivals: Arrivals) -> Lane:
         sock = self._socket
-        if row is not None and sock.target.is_node and not sock.has_open_peer():
-            row[ARRIVAL] = None
-        sock.arrive(segment)
+        own_pid, peer_pid = pids = sock.pids() if arrivals.by_process else (0, 0)
+        lane = self._lanes.get(pids)
+        if lane is None:
+            ends = arrivals.endpoint(sock.machine.number, own_pid), arrivals.endpoint(sock.target.number, peer_pid)
+            lane = self._lanes[pids] = Lane(arrivals, *ends, self._receiver(), connection=self)
+            lane.is_lost = self._is_lost if self.powered_off else None
+            self._lane = None if arrivals.by_process else lane
+        return lane
 
-    def _joins_withholding(self, segment: Segment) -> bool:
-        """Only data starts it, so that new connections can still be opened."""
+    def _receiver(self) -> Deliver:
+        return self._arrive_late if self.link.is_loopback else self._socket.arrive
+
+    def _arrive_late(self, segment: Segment, row: WireRow | None) -> None:
+        self._late_segments -= 1
+        self._socket.arrive(segment, None)
+
+    def _is_withheld(self, segment: Segment) -> bool:
+        """Only data starts a withholding, so that new connections can still be opened."""
+        if self._withheld:
+            return True
         sock = self._socket
         withholding = sock.network.withholding_between(sock.machine, sock.target)
-        if withholding is None or type(segment) is not bytes:
+        if withholding is None or type(segment) is not bytes or self.link.is_loopback:
             return False
         withholding.add(self)
         return True
@@ -254,11 +261,13 @@ class Transmitter:
             self._socket.fail(errno.ECONNRESET)
             self.send(FIN)
 
-    def _retry(self, sent_ns: int, segment: Segment) -> None:
+    def _retry(self) -> None:
+        """The link has lost the first of the unsent segments."""
+        sent_ns, segment = self.unsent[0]
         sock = self._socket
         scheduler = sock.machine.scheduler
         if isinstance(segment, bytes):
-            sock.network.record_message(scheduler.now, None, sock.machine, sock.target, segment)
+            self.link.record(scheduler.now, None, segment, TCP)
         if scheduler.now - sent_ns >= sock.give_up_after_ns():
             sock.fail(errno.ETIMEDOUT)
             return

@@ -8,7 +8,6 @@ import ipaddress
 import socket
 import struct
 from collections.abc import Callable
-from functools import partial
 from socket import IPPROTO_IP, IPPROTO_IPV6, SOL_SOCKET
 
 import msgspec
@@ -17,8 +16,8 @@ from harness.programs.virtual.kernel.descriptors import PEEK, Result
 from harness.programs.virtual.kernel.machine import Machine
 from harness.programs.virtual.kernel.streams import as_socket
 from harness.programs.virtual.kernel.tracee import Spans, Thread, Waiting
-from harness.programs.virtual.network.arrivals import ARRIVAL, Message, WireRow
-from harness.programs.virtual.network.links import Address, InetSocket, destination
+from harness.programs.virtual.network.arrivals import ARRIVAL, Arrivals, Lane, Senders, WireRow
+from harness.programs.virtual.network.links import Address, InetSocket, Link, destination
 from harness.programs.virtual.network.multicast import (
     ALL_HOSTS,
     CLUSTER_INTERFACE,
@@ -30,7 +29,6 @@ from harness.programs.virtual.network.multicast import (
 )
 from harness.programs.virtual.network.socket_options import RECEIVE_BUFFER, Key
 from nemesis.tolerance.fault_model import UDP
-from nemesis.triggers.printed_steps import Party
 
 MAX_DATAGRAM_BYTES = 65507
 MAX_PATHS = 1000
@@ -53,12 +51,20 @@ _CONTROL_HEADER = struct.Struct("qii")
 class _Path(msgspec.Struct):
     """What is the same for all datagrams from one socket to one address."""
 
-    target: Machine
+    link: Link
     source: Address
     address: Address
     """This and ``source`` are as the receiver sees them."""
     interface: int
     is_group: bool
+    lane: Lane | None = None
+    """Set once it is known, if it is the same for all processes."""
+    has_arrived: bool = False
+    """Whether ``FailedCalls`` knows that a datagram has found a socket."""
+
+
+_Packet = tuple[_Path, bytes, int, Senders]
+"""A datagram on its way: its path, ``data``, ``observed`` and ``senders``."""
 
 
 class Datagram(msgspec.Struct):
@@ -70,7 +76,7 @@ class Datagram(msgspec.Struct):
     data: bytes
     observed: int
     """Its number in an observed replay."""
-    senders: tuple[Party, ...]
+    senders: Senders
     """See ``arrivals.py``."""
     buffer_bytes: int
     """How much of the receive buffer it takes."""
@@ -162,10 +168,12 @@ class UdpSocket(InetSocket):
         if not self._writes:
             return -errno.EPIPE
         paths = self._direct_paths.get((self.local, address)) or self._paths_to(address)
-        self.machine.log_data(thread, data)
+        machine = self.machine
+        machine.log_data(thread, data)
         for path in paths:
             self._transmit(thread, path, data)
-        self.machine.scheduler.report(self.machine.number, "sent")
+        if "sent" in machine.scheduler.watched:
+            machine.scheduler.report(machine.number, "sent")
         return len(data)
 
     def _paths_to(self, address: Address) -> list[_Path]:
@@ -175,39 +183,45 @@ class UdpSocket(InetSocket):
             self.bind(self.local)
         ip, _ = address
         source = (self.source_for(ip), self.local_port)
-        paths = [
-            _Path(target, *self.as_seen_by(target, source, address), self._interface_to(ip), self.is_group(ip))
-            for target in targets
-        ]
+        paths = []
+        for target in targets:
+            link = self.network.link(self.machine, target)
+            ends = self.as_seen_by(target, source, address)
+            paths.append(_Path(link, *ends, self._interface_to(ip), self.is_group(ip)))
         if ip in self.network.machines and ip != self.machine.address and len(self._direct_paths) < MAX_PATHS:
             self._direct_paths[self.local, address] = paths
         return paths
 
     def _transmit(self, thread: Thread, path: _Path, data: bytes) -> None:
-        machine = self.machine
-        target = path.target
+        machine, link, arrivals = self.machine, path.link, self.network.arrivals
+        target = link.target
         now_ns = machine.scheduler.now
-        delays = self.network.delays(machine, target)
-        observed = machine.observer.sent_datagram(thread, target, data) if machine.observer else 0
+        delays = link.delays()
+        observed = 0 if machine.observer is None else machine.observer.sent_datagram(thread, target, data)
         arrives_ns = now_ns + min(delays) if delays else None
-        row = self.network.record_message(now_ns, arrives_ns, machine, target, data, UDP)
-        arrivals = self.network.arrivals
-        sender_party = arrivals.party(machine.number, thread.process.pid) if arrivals else None
-        senders = arrivals.note_sent(sender_party) if arrivals and sender_party else ()
+        row = link.record(now_ns, arrives_ns, data, UDP)
+        senders = () if arrivals is None else arrivals.endpoint(machine.number, thread.process.pid).note_sent()
+        packet = (path, data, observed, senders)
         for delay_ns in delays:
-            own_row = row if now_ns + delay_ns == arrives_ns else list(row)  # the record has only the first copy
-            arrive = partial(self._arrive, path, data, observed, senders, own_row)
-            if arrivals is None or sender_party is None or not delay_ns:
-                self._after(delay_ns, arrive)
-                continue
-            receiver = self._receiver(path) if target is machine else None
-            receiver_party = arrivals.party(target.number, receiver.user_pid if receiver else 0)
-            arrivals.send(now_ns + delay_ns, Message(sender_party, receiver_party, arrive, own_row, is_datagram=True))
+            own_row = row if now_ns + delay_ns == arrives_ns else None  # the record has only the first copy
+            if arrivals is None or not delay_ns:
+                self._after(delay_ns, self._arrive, packet, own_row)
+            else:
+                (path.lane or self._lane_of(arrivals, thread, path)).send(now_ns + delay_ns, packet, own_row)
         machine.usage.note_contact()
-        if target.is_node and target is not self.machine:
-            self.network.contacts.datagram_senders.add(self.machine)
+        if target.is_node and target is not machine:
+            self.network.contacts.datagram_senders.add(machine)
         if machine.disk is not None:
-            machine.disk.sent(target, arrives_ns)
+            machine.disk.sent(None if target.is_node else arrives_ns)
+
+    def _lane_of(self, arrivals: Arrivals, thread: Thread, path: _Path) -> Lane:
+        receiver = self._receiver(path) if path.link.is_loopback else None
+        source = arrivals.endpoint(self.machine.number, thread.process.pid)
+        target = arrivals.endpoint(path.link.target.number, receiver.user_pid if receiver else 0)
+        lane = Lane(arrivals, source, target, self._arrive)
+        if not arrivals.by_process:
+            path.lane = lane
+        return lane
 
     def source_for(self, ip: str) -> str:
         if self.is_group(ip):
@@ -273,7 +287,7 @@ class UdpSocket(InetSocket):
     def _receiver(self, path: _Path) -> InetSocket | None:
         """Prefer a socket that is connected to the sender. With SO_REUSEPORT, the sender's port picks among equals."""
         source = path.source
-        found = self.network.find(path.target, self.kind, path.address)
+        found = self.network.find(path.link.target, self.kind, path.address)
         candidates = [sock for sock in found if sock.remote in (None, source)]
         if len(candidates) == 1:
             return candidates[0]
@@ -286,28 +300,34 @@ class UdpSocket(InetSocket):
             return best[source_port % len(best)]
         return best[-1]
 
-    def _arrive(self, path: _Path, data: bytes, observed: int, senders: tuple[Party, ...], row: WireRow) -> None:
-        target, source, address, interface = path.target, path.source, path.address, path.interface
-        ip, _ = address
+    def _arrive(self, packet: _Packet, row: WireRow | None) -> None:
+        path, data, observed, senders = packet
+        network, target, source, address = self.network, path.link.target, path.source, path.address
         if path.is_group:
-            listeners = self._group_listeners(target, address, interface)
+            listeners = self._group_listeners(target, address, path.interface)
             receivers = [sock for sock in listeners if sock.remote in (None, source)]
         elif receiver := self._receiver(path):
             receivers = [receiver]
-            self.network.failed_calls.note(self.machine.name, "send", address)
+            if not path.has_arrived:
+                path.has_arrived = network.failed_calls.note(self.machine.name, "send", address)
         else:
-            self.network.failed_calls.note(self.machine.name, "send", address, errno.ECONNREFUSED)
+            network.failed_calls.note(self.machine.name, "send", address, errno.ECONNREFUSED)
             self._answer_unreachable(target)
             receivers = []
-        is_exempt = self.network.exempts_from_buffer()
+        # All datagrams that a partition has held must arrive, however many come at once.
+        is_exempt = network.arrivals is not None and network.arrivals.is_resuming
         size = 0 if is_exempt else len(data) + OVERHEAD_BYTES
-        with_room = [sock for sock in receivers if isinstance(sock, UdpSocket) and (is_exempt or sock._has_room())]
-        for sock in with_room:
-            sock._queued_bytes += size
-            sock.put(Datagram(self, source, ip, interface, target.wall(), data, observed, senders, size))
-        if with_room and target.observer is not None:
+        is_taken = False
+        for sock in receivers:
+            if isinstance(sock, UdpSocket) and (is_exempt or sock._has_room()):
+                is_taken = True
+                sock._queued_bytes += size
+                sock.put(
+                    Datagram(self, source, address[0], path.interface, target.wall(), data, observed, senders, size)
+                )
+        if is_taken and target.observer is not None:
             target.observer.arrived(observed)
-        if not with_room and target.is_node:
+        if not is_taken and target.is_node and row is not None:
             row[ARRIVAL] = None
 
     def _has_room(self) -> bool:
@@ -316,7 +336,7 @@ class UdpSocket(InetSocket):
     def _answer_unreachable(self, target: Machine) -> None:
         """Only a connected socket sees the ICMP error."""
         if self.remote is not None and target.powered:
-            delays = self.network.delays(target, self.machine)
+            delays = self.network.link(target, self.machine).delays()
             if delays:
                 self._after(delays[0], self._port_unreachable)
 
@@ -357,7 +377,7 @@ class UdpSocket(InetSocket):
             self._queued_bytes -= self.items.popleft().buffer_bytes
             self.update_readiness(thread, fd)
             if (arrivals := self.network.arrivals) is not None:
-                arrivals.note_received(arrivals.party(self.machine.number, thread.process.pid), datagram.senders)
+                arrivals.endpoint(self.machine.number, thread.process.pid).note_received(datagram.senders)
             if self.machine.observer is not None:
                 self.machine.observer.read_datagram(thread, datagram.observed)
         return datagram

@@ -3,10 +3,9 @@
 import select
 
 from harness.programs.unix_relay.lanes import Action
-from harness.programs.virtual.network.arrivals import Message
+from harness.programs.virtual.network.arrivals import Lane
 from harness.programs.virtual.network.links import Network
 from nemesis.tolerance.fault_model import UNIX
-from nemesis.triggers.printed_steps import Party
 
 
 class UnixLinks:
@@ -31,20 +30,21 @@ class UnixLinks:
 
     def transmit(self, source: int, target: int, data: bytes, on_arrival: Action) -> bool:
         sender = self._machines[source]
-        receiver = self._machines[target]
+        link = self._network.link(sender, self._machines[target])
         sender.has_sought_peer = True
         if data:
             self._scheduler.report(source, "sent")
-        delays_ns = self._network.delays(sender, receiver)
+        delays_ns = link.delays()
         if not delays_ns:
             return False
         now_ns = self._scheduler.now
         arrives_ns = now_ns + min(delays_ns)
-        row = self._network.record_message(now_ns, arrives_ns, sender, receiver, data, UNIX) if data else None
-        if self._network.arrivals is None:
+        row = link.record(now_ns, arrives_ns, data, UNIX) if data else None
+        arrivals = self._network.arrivals
+        if arrivals is None:
             self._scheduler.at(arrives_ns, on_arrival)
         else:
             # The relay keeps each connection in order, so here every message may go its own way.
-            message = Message(Party(source), Party(target), on_arrival, row, connection=object())
-            self._network.arrivals.send(arrives_ns, message)
+            ends = arrivals.endpoint(source), arrivals.endpoint(target)
+            Lane(arrivals, *ends, lambda action, _: action(), connection=object()).send(arrives_ns, on_arrival, row)
         return True

@@ -13,7 +13,6 @@ from harness.programs.virtual.kernel.descriptors import Description
 from harness.programs.virtual.kernel.streams import Stream
 from harness.programs.virtual.kernel.tracee import Thread, Waiting
 from nemesis.faults.partition import Cut
-from nemesis.triggers.printed_steps import Party
 
 
 class PipeTraffic:
@@ -41,11 +40,13 @@ class PipeTraffic:
         arrivals = machine.network.arrivals
         if arrivals is None:
             return
-        writer = arrivals.party(machine.number, thread.process.pid)
-        reader_pid = self._readers.get(self._inodes[pipe])
-        reader = arrivals.party(machine.number, reader_pid) if reader_pid else None
-        if writer.pid and writer != reader:
-            arrivals.note_received(reader, arrivals.note_sent(writer))
+        writer = arrivals.endpoint(machine.number, thread.process.pid)
+        if not writer.party.pid:
+            return
+        if not (reader_pid := self._readers.get(self._inodes[pipe])):
+            arrivals.note_unaddressed(writer.note_sent())
+        elif (reader := arrivals.endpoint(machine.number, reader_pid)) is not writer:
+            reader.note_received(writer.note_sent())
 
     def readers_of(self, pipes: Sequence[Description]) -> list[int]:
         """Their process ids, or 0 for one that is unknown."""
@@ -53,13 +54,11 @@ class PipeTraffic:
 
     def cut_of(self, thread: Thread, pipes: Sequence[Description], *, is_feeder: bool) -> Cut | None:
         """Only a feeder waits for a receiver that is cut off. Any other thread would stop its whole agent."""
-        arrivals = thread.machine.network.arrivals
-        if arrivals is None:
+        network, node, pid = thread.machine.network, thread.machine.number, thread.process.pid
+        if network.arrivals is None:
             return None
-        node, pid = thread.machine.number, thread.process.pid
         for pipe in pipes:
-            reader_pid = self._readers.get(self._inodes[pipe], 0)
-            cut = arrivals.cut_between(Party(node, pid), Party(node, reader_pid))
+            cut = network.links.rules_on[node, node].cut_between(pid, self._readers.get(self._inodes[pipe], 0))
             if cut is not None and (is_feeder or pid in cut.inside):
                 return cut
         return None
