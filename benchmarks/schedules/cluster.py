@@ -260,7 +260,7 @@ class ModelledCluster:
         if edge == "begin" and (episode := self._plan.faults[index].episode):
             self.begun_ns.setdefault(episode, self.now)
 
-    def follow_steps(self, patterns: object) -> None:
+    def follow_steps(self, patterns: object, waits: object) -> None:
         """The agents report their steps as data."""
 
     def take_steps(self) -> list[PrintedStep]:

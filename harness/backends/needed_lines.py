@@ -6,6 +6,7 @@ These are the matches of the system's patterns, assertions, and a runtime's repo
 import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence
+from functools import cached_property
 from itertools import accumulate
 
 from harness.programs.checks.runtime_errors import starts_report
@@ -34,10 +35,15 @@ class NeededLines:
     """Chooses from one log, part by part. Its first part begins as if a report had come just before it."""
 
     def __init__(self, patterns: Iterable[str]) -> None:
-        exact = [re.compile(pattern) for pattern in patterns]
-        self._patterns = list(dict.fromkeys([*exact, *map(allowing_padding, exact)]))
+        self._sources = tuple(patterns)
         self._owed_bytes = CONTEXT_BYTES
         """The context of the last report that lies in the next part."""
+
+    @cached_property
+    def _patterns(self) -> list[re.Pattern[str]]:
+        """Few logs grow long enough to need them."""
+        exact = [re.compile(pattern) for pattern in self._sources]
+        return list(dict.fromkeys([*exact, *map(allowing_padding, exact)]))
 
     def among(self, lines: Sequence[bytes], count: int) -> list[int]:
         """The positions of the needed ones among the first ``count`` of these stamped lines.

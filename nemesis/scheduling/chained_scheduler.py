@@ -43,6 +43,7 @@ from nemesis.targets import aliases
 from nemesis.triggers import ENDED, FAILOVER, FAULT, SERVED, VERIFIED, event_of, parse_trigger
 from nemesis.triggers.printed_steps import (
     CAUGHT_UP,
+    DECIDED,
     PROCESSES,
     STEP,
     Party,
@@ -58,6 +59,7 @@ REPORT_DELAY_NS: int = 150 * MILLISECOND
 """Clients report with a delay, so a success reported this soon after a fault began may predate the fault."""
 LOOK_AHEAD_NS = 400 * MILLISECOND
 """Frequent polling for the leader starts this long before a fault."""
+_DECIDED = STEP + DECIDED
 ANY_ROLE = "replica"
 """A replica matches a trigger on any role."""
 
@@ -251,9 +253,15 @@ class ChainedScheduler(Scheduler):
             self._end_finished_episode()
         elif self.stages is not None and not self.healed:
             for step, events in self.stages.new_steps(self._active):
-                self._observe_step(step, events, now_ns)
-                self._end_finished_episode()
-                self._pace_load()
+                if self._may_matter(events):
+                    self._observe_step(step, events, now_ns)
+                    self._end_finished_episode()
+                    self._pace_load()
+            self._pace_load()
+
+    def _may_matter(self, events: list[str]) -> bool:
+        is_awaited = not self._triggers.watched_kinds.isdisjoint(events)
+        return is_awaited or _DECIDED in events or not self._end_triggers.watched_kinds.isdisjoint(events)
 
     def _pace_load(self) -> None:
         if self.stages is None:

@@ -84,7 +84,7 @@ class Party(NamedTuple):
     pid: int = 0
 
 
-class PrintedStep(msgspec.Struct, frozen=True, gc=False):
+class PrintedStep(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """A field is empty if the pattern has no such group."""
 
     kind: str

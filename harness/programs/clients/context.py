@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from harness.programs.clients.caller import close
 from harness.programs.clients.deferred_api import defer_api_functions
 from harness.programs.clients.external import ClientPrograms
+from harness.systems.loading.find import load_unchecked
 from harness.systems.loading.from_plan import system_of, system_used
 from harness.systems.loading.hooks import has_hook, specifications_of
 from harness.systems.loading.setup_state import restore
@@ -54,7 +55,7 @@ def _can_connect(system: System, node: Node, cluster: Cluster) -> bool:
 def open_system(plan_text: bytes) -> tuple[Plan, System, ClientPrograms | None]:
     """Load the system. If it has ``client_command``, its ``connect`` is replaced by one that starts that program."""
     plan = decode_plan(plan_text)
-    system = system_of(plan)
+    system = system_of(plan, load_unchecked)
     for package in system.packages:  # import now, so that no client's first operation is delayed
         importlib.import_module(package)
     restore(system, _context.state, classes=True)

@@ -4,12 +4,12 @@ import errno
 import importlib
 import pickle
 import queue
+import select
 import socket
 import subprocess
 import sys
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 from typing import Any
 
 from harness.programs.in_process.core.calls import system_call
@@ -42,15 +42,19 @@ class Mailbox:
 
     def __init__(self, fd: int) -> None:
         self._queue = SeqQueue(socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET, 0, fd))
+        self._readable = select.poll()
+        self._readable.register(fd, select.POLLIN)
         self._commands: deque[bytes] = deque()
         self._waiters: list[Thread] = []
 
     def collect(self) -> None:
-        with suppress(BlockingIOError, EOFError):
-            while True:
+        while self._readable.poll(0):
+            try:
                 self._commands.append(self._queue.receive())
-                for thread in self._waiters:
-                    thread.scheduler.wake(thread)
+            except BlockingIOError, EOFError:
+                return
+            for thread in self._waiters:
+                thread.scheduler.wake(thread)
 
     @system_call("poll")
     def get(self, block: bool = True, timeout: float | None = None) -> bytes:

@@ -27,7 +27,7 @@ _OWN_CALLS = """
     clock_gettime clock_getres read write pread64 pwrite64 lseek close openat fstat newfstatat stat lstat statx statfs
     access faccessat faccessat2 readlink readlinkat getdents64 fcntl ioctl ftruncate mkdir mkdirat rmdir unlink unlinkat
     rename renameat renameat2 chmod fchmod fchmodat utimensat copy_file_range sendfile listxattr fadvise64
-    memfd_create recvfrom recvmsg sendto sendmsg getsockopt getsockname poll
+    memfd_create recvfrom recvmsg sendto sendmsg getsockopt getsockname poll ppoll
 """
 TICK_S = 0.25
 COMPUTES_S = 2.0

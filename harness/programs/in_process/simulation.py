@@ -43,6 +43,8 @@ _HELPER = "from multiprocessing.resource_tracker import main;"
 
 class InProcessSimulation(Simulation):
     supervisor: Supervisor  # type: ignore[assignment]
+    flush_rows = 1000
+    """The process is a new fork, in which each further page of memory costs a fault."""
     buffers_logs = True
 
     def __init__(self, setup: Setup, python: Python, clients: Clients) -> None:

@@ -316,7 +316,7 @@ class VirtualBackend:
         for node, event in reply.logged:
             if self._logged_leader.observe(node, self._controls[node].incarnations, event):
                 self._has_new_logged_leader = True
-        for step in reply.steps:
+        for step in reply.steps if self._logged_leader.needs_votes else ():
             self._logged_leader.observe_step(step)
         self._note_ends(reply)
         return reply.result

@@ -14,6 +14,8 @@ from enum import StrEnum
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import msgspec
+
 from harness.backends.restored_files import Restoration
 from harness.programs.virtual.questions import CoverageHit
 from harness.record.observations import Watch
@@ -209,6 +211,19 @@ class Reply(NamedTuple):
     ended_children: tuple[ChildEnded | ThreadEnded, ...] = ()
     calls: int = 0
     """The system calls of all nodes and clients so far."""
+
+    def packed(self) -> tuple[Any, ...]:
+        """Pickle is slow to find a class, and slow with the many steps."""
+        result, now_ns, events, ended, logged, accidents, steps, ended_children, calls = self
+        return result, now_ns, events, ended, logged, accidents, msgspec.msgpack.encode(steps), ended_children, calls
+
+    @staticmethod
+    def unpacked(fields: tuple[Any, ...]) -> Reply:
+        result, now_ns, events, ended, logged, accidents, steps, ended_children, calls = fields
+        return Reply(result, now_ns, events, ended, logged, accidents, _STEPS.decode(steps), ended_children, calls)
+
+
+_STEPS = msgspec.msgpack.Decoder(tuple[PrintedStep, ...])
 
 
 # -- errors with which the tracer ends a run

@@ -279,7 +279,7 @@ class Tracer:
             message: Reply | Binary | Exception = pickle.loads(self._connection.recv_bytes())
         except EOFError, OSError:
             raise RunDisturbed(TRACER_KILLED) from None
-        return Reply._make(message) if type(message) is tuple else message
+        return Reply.unpacked(message) if type(message) is tuple else message
 
     @property
     def pid(self) -> int:

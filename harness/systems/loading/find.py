@@ -123,6 +123,14 @@ def _named(text: str) -> SystemUsed:
 
 def load(used: SystemUsed) -> System:
     """The system that a plan names. Raises SystemMistake."""
+    system = load_unchecked(used)
+    key = (type(system), used.arguments, *used.settings.items())
+    cached_for_run(key, lambda: _must_have_valid_members(system, used))
+    return system
+
+
+def load_unchecked(used: SystemUsed) -> System:
+    """For a process of a run, whose harness has checked the system's members."""
     admit_system(used)
     if used.pickled:
         system = unpickled(used)
@@ -176,9 +184,6 @@ def _with_settings(system: System, used: SystemUsed) -> System:
     for name, value in used.settings.items():
         _must_be_setting(used.name, system.settings, name, value)
     system.chosen = dict(used.settings)
-    cached_for_run(
-        (type(system), used.arguments, *used.settings.items()), lambda: _must_have_valid_members(system, used)
-    )
     return system
 
 

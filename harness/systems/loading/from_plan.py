@@ -1,6 +1,6 @@
 """Loads the black-box system that a plan names."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 import msgspec
 
@@ -41,7 +41,7 @@ def located_name(name: str, plan: Plan) -> str:
     return f"{located(file_of(name), named_system(plan))}{class_name}"
 
 
-def system_of(plan: Plan) -> System:
+def system_of(plan: Plan, load: Callable[[SystemUsed], System] = load) -> System:
     """The system of a black-box plan. Raises SystemMistake."""
     used = system_used(plan)
     system = load(used)

@@ -52,6 +52,7 @@ class Ballots:
         """Each acceptor's latest promise or vote."""
         self.learners: dict[Party, None] = {}
         self._acceptor_count = 0
+        self._quorums = (0, 0)
         self._processes: dict[tuple[bool, str], Party] = {}
         """(Whether it learns, its printed name) -> an agent's latest process."""
 
@@ -63,8 +64,8 @@ class Ballots:
         declared = self._declared
         if step.kind == LEARNED and declared.learner_roles and self.role_of(step.party) not in declared.learner_roles:
             return None
-        if step.ballot:
-            step = replace(step, ballot=self._spellings.setdefault(parts_of(step.ballot), step.ballot))
+        if step.ballot and (spelling := self._spellings.setdefault(parts_of(step.ballot), step.ballot)) != step.ballot:
+            step = replace(step, ballot=spelling)
         if declared.single_decree:
             return replace(step, instance="1")
         if step.kind == LEARNED and not step.instance:
@@ -76,7 +77,8 @@ class Ballots:
         """Returns the events that the step is, in any instance. A line that is printed again is none."""
         if step.kind == printed_steps.REPLIED:
             return self._add_reply(step)
-        self._forget_predecessor(step)
+        if step.party.pid and step.agent:
+            self._forget_predecessor(step)
         agents = self._agents[step.kind, step.instance, step.ballot]
         if (step.party, step.agent) in agents:
             return []
@@ -95,8 +97,9 @@ class Ballots:
         self.latest[step.party] = step
         if is_new_acceptor:
             self._acceptor_count = len(self.acceptors())
+            self._quorums = self.quorums()
         self._askers[step.ballot][step.party] = step.senders[0] if step.senders else None
-        promise_quorum, vote_quorum = self.quorums()
+        promise_quorum, vote_quorum = self._quorums
         if step.kind == PROMISED:
             sizes = {printed_steps.PROMISE: 1, printed_steps.PROMISE_QUORUM: promise_quorum}
             has_won = not step.instance and len(agents) == promise_quorum
@@ -109,8 +112,6 @@ class Ballots:
 
     def _forget_predecessor(self, step: PrintedStep) -> None:
         """An agent of one program that was started again is another process, but no further acceptor or learner."""
-        if not step.party.pid or not step.agent:
-            return
         key = (step.kind == LEARNED, step.agent)
         predecessor = self._processes.get(key, step.party)
         self._processes[key] = step.party

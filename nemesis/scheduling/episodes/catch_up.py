@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from nemesis.triggers.printed_steps import LEARNED, Party, PrintedStep
+from nemesis.triggers.printed_steps import Party, PrintedStep
 
 ENOUGH_DECISIONS = 2
 """A learner may notice what it lacks only from a later decision. Many more could rescue it, as by causing a snapshot."""
@@ -28,9 +28,7 @@ class CatchUp:
         return len(self._positions) - self._goal >= ENOUGH_DECISIONS
 
     def add(self, step: PrintedStep, is_running: Callable[[Party], bool]) -> bool:
-        """Returns whether the step is the event."""
-        if step.kind != LEARNED:
-            return False
+        """Returns whether the learner's step is the event."""
         position = self._positions.setdefault(step.instance, len(self._positions))
         learner = (step.party.node, step.agent if step.party.pid else "")
         self._parties[learner] = step.party

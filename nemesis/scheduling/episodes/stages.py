@@ -16,6 +16,7 @@ Rules
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import chain, groupby
 from typing import cast
 
@@ -192,36 +193,41 @@ class Stages:
 
     def new_steps(self, active: Collection[int]) -> Iterator[tuple[PrintedStep, list[str]]]:
         """Each step that is an event, with its instance. Act on one before you take the next."""
+        is_running = partial(self._is_running, active=active)
         for printed in cast(PrintedStepHost, self._nodes.backend).take_steps():
             self._steps_since_stage += 1
             step = self._ballots.numbered(printed)
             if step is None:
                 continue
             is_away = self.is_away(step.party, active)
-            own_events = self._ballots.add(step)
-            self.on_step(step, own_events, self._ballots)
-            events = self._postpone(step, own_events, is_away) + self._after_return(step)
-            if self.catch_up.add(step, lambda party: self._is_running(party, active)):
+            events = self._ballots.add(step)
+            self.on_step(step, events, self._ballots)
+            if step.kind == printed_steps.REPLIED:
+                events += self._after_return(step)
+            elif step.kind != LEARNED:
+                events = self._postpone(step, events, is_away)
+            elif self.catch_up.add(step, is_running):
                 events.append(printed_steps.CAUGHT_UP)
             if events and self._episodes and not is_away:
                 yield step, self._in_episode(self._episodes[0], step, events)
 
     def _after_return(self, step: PrintedStep) -> list[str]:
-        if step.kind != printed_steps.REPLIED or not step.senders or not self._episodes:
+        if not step.senders or not self._episodes:
             return []
         has_left = self.is_away(step.party, self._episodes[0].faults)
         return [printed_steps.REPLY_AFTER_RETURN] if has_left else []
 
     def is_away(self, party: Party, active: Collection[int]) -> bool:
-        return any(party in self._away.get(index, ()) for index in active)
+        for index in active:  # noqa: SIM110  # it is asked at each step
+            if party in self._away.get(index, ()):
+                return True
+        return False
 
     def _is_running(self, party: Party, active: Collection[int]) -> bool:
         return not self.is_away(party, active) and party.node not in self._nodes.gone()
 
     def _postpone(self, step: PrintedStep, events: list[str], is_away: bool) -> list[str]:
         """An agent that only cannot send still takes part in a rival's ballot, and may complete its quorum."""
-        if step.kind not in (printed_steps.PROMISED, printed_steps.ACCEPTED):
-            return events
         key = (step.kind, step.instance, step.ballot)
         if is_away and not self.is_away(self._ballots.proposer_of(step.ballot), self._still_away()):
             self._postponed.setdefault(key, []).extend(events)

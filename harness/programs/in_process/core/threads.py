@@ -350,8 +350,10 @@ class Thread(tracee.Thread):
     def count_poll(self) -> None:
         """The thread has looked for something without waiting. A call that achieves something resets ``polls``."""
         self.polls += 1
-        if self.polls < POLLS_OF_DECLARED_LOOP:
-            return
+        if self.polls >= POLLS_OF_DECLARED_LOOP:
+            self.limit_polling()
+
+    def limit_polling(self) -> None:
         is_known = self.yield_streak >= POLLING_STREAK and self.machine.virtual.busy_waits
         if is_known or self.polls >= POLLS_BEFORE_YIELD:
             self.polls = 0

@@ -11,16 +11,17 @@ import linecache
 import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import nullcontext
 from functools import cache, partial
 from importlib.machinery import BuiltinImporter, ExtensionFileLoader, ModuleSpec, SourceFileLoader
 from importlib.util import spec_from_file_location
 from types import CodeType, LazyImportType, ModuleType, SimpleNamespace
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness.programs.in_process.core import identities
 from harness.programs.in_process.core.cpython import address_of
 from harness.programs.in_process.core.interpreter import HOST, Active, Interpreter, shared
-from harness.programs.in_process.core.threads import STANDARD_LIBRARY, cpu, leave
+from harness.programs.in_process.core.threads import STANDARD_LIBRARY, Thread, cpu, leave
 from harness.programs.in_process.devices.paths import HOST_FILES, absolute, on_disk
 from harness.programs.in_process.python.adaptations import ADAPTATIONS, Forwarder, adapt_common_modules
 from harness.programs.in_process.python.compiled_code import CODE
@@ -89,7 +90,7 @@ class Importer:
     def __init__(self, stand_ins: Mapping[str, Callable[[], ModuleType]], library_path: Sequence[str]) -> None:
         self._make_stand_in = stand_ins
         self._finders = list(sys.meta_path)
-        self._specs: dict[tuple[str, ...], ModuleSpec | None] = {}
+        self._specs: dict[tuple[str, tuple[str, ...]], ModuleSpec | None] = {}
         self._provided: dict[str, ModuleType] = {}
         self._of_host: set[int] = set()
         self._of_shared: set[int] = set()
@@ -113,6 +114,7 @@ class Importer:
         vars(importlib._bootstrap_external)["_io"] = SimpleNamespace(**(vars(io) | opening))
         vars(importlib._bootstrap_external)["_path_abspath"] = _absolute_source
         vars(importlib._bootstrap)["_lock_unlock_module"] = await_module
+        vars(importlib._bootstrap).update(_ModuleLockManager=nullcontext, _HierarchicalLockManager=nullcontext)
         guard_loaders(lambda: Active.interpreter in (HOST, self._template))
         adapt_common_modules(self.provide("os"), self.provide("time"))
         patch_datetime()
@@ -222,13 +224,13 @@ class Importer:
         return spec
 
     def _search(self, name: str, path: Sequence[str] | None) -> ModuleSpec | None:
-        folders = sys.path if path is None else path
-        if not all(str(folder).startswith("/") for folder in folders):  # the finders know only the real directory
-            path = folders = [_absolute_source(folder) for folder in folders if isinstance(folder, str)]
-        if spec := _on_nodes_disk(name, folders):
+        given = sys.path if path is None else path
+        folders = _folders(cpu.thread, [folder for folder in given if isinstance(folder, str)])
+        if folders.on_disk and (spec := _on_nodes_disk(name, folders.on_disk)):
             return spec
-        key = (name, *folders)
+        key = (name, folders.absolute)
         if key not in self._specs:
+            path = list(folders.absolute) if folders.has_relative else path  # the finders know only the real directory
             specs = (finder.find_spec(name, path) for finder in self._finders)
             self._specs[key] = next(filter(None, specs), None)
         spec = self._specs[key]
@@ -274,14 +276,33 @@ def _is_standard(spec: ModuleSpec | None) -> bool:
     return origin in ("built-in", "frozen") or (origin.startswith(STANDARD_LIBRARY) and "-packages/" not in origin)
 
 
+class _Folders(NamedTuple):
+    """A path on which modules are searched."""
+
+    absolute: tuple[str, ...]
+    on_disk: tuple[str, ...]
+    has_relative: bool
+
+
+_known_folders: dict[tuple[object, ...], _Folders] = {}
+
+
+def _folders(thread: Thread, given: list[str]) -> _Folders:
+    key = (thread.machine, thread.process.directory, *given)
+    if key not in _known_folders:
+        full = tuple(absolute(thread, folder or ".") for folder in given)
+        own = tuple(folder for folder in full if on_disk(thread, folder) is not None)
+        _known_folders[key] = _Folders(full, own, not all(folder.startswith("/") for folder in given))
+    return _known_folders[key]
+
+
 def _on_nodes_disk(name: str, folders: Sequence[str]) -> ModuleSpec | None:
-    thread = cpu.thread
-    disk: Any = thread.machine.disk
-    if disk is None or name in sys.builtin_module_names or not disk.volume.top.entries:
+    disk: Any = cpu.thread.machine.disk
+    if name in sys.builtin_module_names or not disk.volume.top.entries:
         return None
-    for folder in (absolute(thread, folder or ".") for folder in folders):
+    for folder in folders:
         base = f"{folder}/{name.rpartition('.')[2]}"
-        for file in (f"{base}/__init__.py", f"{base}.py") if on_disk(thread, folder) is not None else ():
+        for file in (f"{base}/__init__.py", f"{base}.py"):
             if access(file, os.F_OK):
                 return spec_from_file_location(name, file, loader=_Private(name, file))  # type: ignore[arg-type]
     return None

@@ -29,7 +29,7 @@ class _Unscheduled(Thread):
     def preempt(self) -> None:
         pass
 
-    def count_poll(self) -> None:
+    def limit_polling(self) -> None:
         pass
 
     def end_turn(self) -> NoReturn:

@@ -10,7 +10,7 @@ from typing import Any
 from harness.programs.in_process.core.calls import query, system_call
 from harness.programs.in_process.core.cpython import set_class_attribute
 from harness.programs.in_process.core.interpreter import Active
-from harness.programs.in_process.core.threads import cpu, for_program, leave, os_error
+from harness.programs.in_process.core.threads import POLLS_OF_DECLARED_LOOP, cpu, for_program, leave, os_error
 from harness.programs.in_process.stand_ins.building import stand_in
 from harness.programs.virtual.kernel.clock import WALL_CLOCKS
 from harness.programs.virtual.kernel.injected_code import READ_NS
@@ -22,7 +22,9 @@ _PROCESSOR_CLOCKS = (time.CLOCK_PROCESS_CPUTIME_ID, time.CLOCK_THREAD_CPUTIME_ID
 
 def monotonic_ns() -> int:
     thread = cpu.thread
-    thread.count_poll()
+    thread.polls = polls = thread.polls + 1  # ``count_poll``, inlined
+    if polls >= POLLS_OF_DECLARED_LOOP:
+        thread.limit_polling()
     thread.scheduler.now += READ_NS
     return thread.machine.monotonic()
 

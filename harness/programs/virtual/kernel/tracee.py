@@ -118,6 +118,9 @@ class StateChange(NamedTuple):
 class Process:
     """The state that a process's threads share. Creating one records its machine in ``Supervisor.owners``."""
 
+    # CPython is slow to find the attributes of an object that has this many in a dictionary.
+    __slots__ = ("__dict__", "__weakref__", "files", "from_hook", "machine", "parent", "pid", "threads")
+
     def __init__(self, pid: int, machine: Machine, parent: Process | None, program: str) -> None:
         self.pid = pid
         self.machine = machine

@@ -33,7 +33,7 @@ _WAKES = (futexes.WAKE, futexes.WAKE_BITSET, futexes.WAKE_OP)
 _WAITS = frozenset({Act.WAIT, Act.TIMED_WAIT, Act.SLEEP})
 _LOCAL_CHANNELS = (Stream, KernelSocket)
 _WHOLE_PROCESS = 0
-_BUFFERED_ROWS = 1000
+_BUFFERED_ROWS = 200
 
 
 class ActivityRecorder:

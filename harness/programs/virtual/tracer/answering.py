@@ -22,7 +22,7 @@ def answer_requests(connection: Connection, channel: socket.socket, simulation: 
         arguments = [receive_descriptor(channel) if type(value) is Descriptor else value for value in arguments]
         result = attrgetter(method)(simulation)(*arguments, **keywords)
         sys.stdout.flush()
-        connection.send_bytes(pickle.dumps(tuple(simulation.reply(result))))
+        connection.send_bytes(pickle.dumps(simulation.reply(result).packed()))
 
 
 def ask_harness(connection: Connection, question: Binary | JavaClass | LoopingThread | PythonModule | Stop) -> Any:

@@ -61,7 +61,6 @@ from nemesis.triggers.sites import Sighting
 
 CALLS_PER_TURN = (10**9, 10**9, 40, 5)
 """The mean number of system calls before a thread is preempted. Each run picks one value; 10**9 disables preemption."""
-FLUSH_ROWS = 20_000
 
 TakeOutput = Callable[[int | str, Thread, bytes], None]
 """Logs what a thread has written to a stream or to a file."""
@@ -79,6 +78,7 @@ class Simulation(ABC):
     A node runs one or more *programs*, each with all the processes that it forks. ``name`` selects one, and None all.
     """
 
+    flush_rows = 20_000
     buffers_logs = False
     """Whether the logs are written only before each reply. A run that ends otherwise then loses their last lines."""
 
@@ -227,7 +227,7 @@ class Simulation(ABC):
         return self.imaging.copy_disks()
 
     def _flush_if_due(self) -> None:
-        if len(self.supervisor.log.rows) > FLUSH_ROWS:
+        if len(self.supervisor.log.rows) > self.flush_rows:
             self.supervisor.log.flush()
             if self.network.arrivals is None:  # otherwise the time of an arrival may still change
                 self.network.flush()
@@ -522,7 +522,7 @@ class Simulation(ABC):
         return sum(thread.calls for node in self.nodes for thread in node.threads())
 
     def calls_so_far(self) -> int:
-        return sum(machine.usage.calls for machine in (*self.nodes, self.clients))
+        return sum([machine.usage.calls for machine in self.nodes], self.clients.usage.calls)
 
     def usage(self) -> dict[str, int]:
         """What the nodes have written so far."""
