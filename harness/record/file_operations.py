@@ -19,8 +19,12 @@ class FileOperation(NamedTuple):
     paths: tuple[str, ...]
 
 
-def write_file_operations(directory: Path, operations: Iterable[FileOperation]) -> None:
-    printable = [operation for operation in operations if all(map(str.isprintable, operation.paths))]
+OperationRow = tuple[int, str, str, tuple[str, ...]]
+"""A ``FileOperation`` as a plain tuple, which is cheaper to make."""
+
+
+def write_file_operations(directory: Path, operations: Iterable[OperationRow]) -> None:
+    printable = [operation for operation in operations if "".join(operation[-1]).isprintable()]
     (directory / FILE).write_bytes(msgspec.msgpack.encode(printable))
 
 

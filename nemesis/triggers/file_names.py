@@ -20,6 +20,7 @@ TURNS = 4
 MOST_SIBLINGS = 8
 """More files of one shape than this would crowd out the other steps."""
 MOST_SHAPES = 2000
+MOST_PENDING = 10_000
 
 _WORD = re.compile(r"[^\W_]+")
 _NUMBERED = re.compile(r"([a-z]+|[A-Z]+|[A-Z]?[a-z]{2,}(?:[A-Z][a-z]{2,})*)\d+")
@@ -89,21 +90,34 @@ class FileNames:
 
     def __init__(self) -> None:
         self._siblings: dict[str, _Siblings] = {}
+        self._pending: list[tuple[str, str, str]] = []
+        """Most runs never ask for a name, so operations wait here."""
         self._first_sources: dict[str, str] = {}
         """The shape of a rename's target -> the first file that was renamed to it."""
         self._random: dict[str, _RandomName] = {}
         """The same shape -> what its sources have in common, if their shapes differ."""
 
     def observe(self, operation: str, path: str, new_path: str = "") -> None:
+        self._pending.append((operation, path, new_path))
+        if len(self._pending) > MOST_PENDING:
+            self._catch_up()
+
+    def _catch_up(self) -> None:
+        for operation in self._pending:
+            self._learn(*operation)
+        self._pending.clear()
+
+    def _learn(self, operation: str, path: str, new_path: str) -> None:
         if operation == "rename" and len(self._first_sources) < MOST_SHAPES:
             self._compare_sources(path, shape_of(new_path))
         shape = shape_of(path)
-        if shape not in self._siblings:
+        siblings = self._siblings.get(shape)
+        if siblings is None:
             if shape == path or len(self._siblings) >= MOST_SHAPES:
                 return
-            self._siblings[shape] = _Siblings()
-        if not self._siblings[shape].is_series:
-            self._siblings[shape].observe(operation, path)
+            siblings = self._siblings[shape] = _Siblings()
+        if not siblings.is_series:
+            siblings.observe(operation, path)
 
     def _compare_sources(self, source: str, target: str) -> None:
         first = self._first_sources.setdefault(target, source)
@@ -113,6 +127,7 @@ class FileNames:
                 self._random[target] = random
 
     def name(self, path: str) -> str:
+        self._catch_up()
         for random in self._random.values():
             if len(path) == random.length and path.startswith(random.prefix) and path.endswith(random.suffix):
                 return f"{random.prefix}*{random.suffix}"

@@ -219,18 +219,16 @@ class SiteWatcher:
         self._logs: list[tuple[str, str]] = []
         """(site, pattern) of the watched log sites and anchors."""
         self._files: list[_FilePattern] = []
+        self.follows_files = False
+        """Whether file operations are counted or watched."""
         self.watches_calls = False
         """Whether a trigger waits ``before`` a call."""
         self._anchors: frozenset[str] = frozenset()
         self._anchored_ns: dict[int, dict[str, int]] = {}
         """Node -> watched anchor -> when the node last reached it."""
 
-    @property
-    def idle(self) -> bool:
-        return self._seen is None and not self._logs and not self._files
-
     def watch(self, kinds: Iterable[str]) -> None:
-        watched = frozenset(kinds)
+        watched = frozenset([kind for kind in kinds if kind.startswith(PREFIXES)])
         if watched == self._watched:
             return
         self._watched = watched
@@ -238,6 +236,7 @@ class SiteWatcher:
         sites = sorted(watched | self._anchors)
         self._logs = [(site, f"*{site.removeprefix(LOG)}*") for site in sites if site.startswith(LOG)]
         self._files = [file_pattern(site) for site in sites if operation_of(site)]
+        self.follows_files = self._seen is not None or bool(self._files)
         self.watches_calls = any(watched.moment for watched in self._files)
 
     def note_start(self, node: int) -> None:
@@ -247,7 +246,7 @@ class SiteWatcher:
 
     def log_lines(self, node: int, lines: bytes) -> list[str]:
         """Returns the watched sites that these lines match, in order."""
-        if self.idle:
+        if self._seen is None and not self._logs:
             return []
         reached: list[str] = []
         for line in lines.decode(errors="replace").split("\n"):
@@ -317,4 +316,5 @@ class SiteWatcher:
     def sites_seen(self) -> list[Sighting]:
         seen = self._seen or {}
         self._seen = {}
+        self.follows_files = True
         return [Sighting(node, site, times) for (node, site), times in seen.items()]

@@ -6,6 +6,8 @@ Each function takes the ``SyncedBytes`` that it may damage, and returns the evid
 import os
 from typing import NamedTuple
 
+from msgspec.structs import astuple
+
 from harness.backends.disk_model.backing import BackingFiles
 from harness.backends.disk_model.data_log import DataLog
 from harness.backends.disk_model.inodes import Inode
@@ -27,7 +29,7 @@ def newest_synced_bytes(data: DataLog) -> list[SyncedBytes]:
     """What is left of the write that was synced last."""
     if data.last_synced_write is None:
         return []
-    inode, start, end = data.last_synced_write
+    inode, start, end = astuple(data.last_synced_write)
     end = min(end, inode.size)
     return [SyncedBytes(inode, [(start, end)])] if inode.links and start < end else []
 

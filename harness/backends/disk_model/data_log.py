@@ -4,8 +4,6 @@ Each file holds its own records, in ``Inode.unsynced``. This module numbers them
 when they become durable.
 """
 
-from typing import NamedTuple
-
 import msgspec
 
 from harness.backends.disk_model import unsynced
@@ -32,7 +30,7 @@ class Coverage(msgspec.Struct):
     """The range of bytes that is covered."""
 
 
-class SyncedWrite(NamedTuple):
+class SyncedWrite(msgspec.Struct):
     inode: Inode
     start: int
     end: int
@@ -63,9 +61,7 @@ class DataLog:
             self.write_back(oldest, older_half)
 
     def join_append(self, inode: Inode, offset: int, length: int, now_ns: int) -> bool:
-        """Add an append to the record of the previous one, if possible. Returns whether it was added."""
-        if not inode.unsynced:
-            return False
+        """Add an append to the record of the file's last unsynced change, if possible. Returns whether it was added."""
         last = inode.unsynced[-1]
         # After a sync or a name change between the two, one could survive a power cut without the other.
         same_fate = last.number > self._seq_at_last_sync and last.last_name == inode.fdatasync_seq
@@ -113,10 +109,10 @@ class DataLog:
             return None
         last = changes[covered - 1]
         if last.length and start <= last.last_write_offset < end:
-            self.last_synced_write = SyncedWrite(inode, last.last_write_offset, min(end, last.end))
+            self.last_synced_write = SyncedWrite(inode, last.last_write_offset, min(end, last.offset + last.length))
         if start or end < END_OF_FILE:  # only a part of the file is synced
             still_unsynced = unsynced.outside(changes[:covered], start, end)
             changes[covered:covered] = still_unsynced  # inserted behind the covered changes, which are dropped below
             self._old_bytes += sum(len(change.old) + CHANGE_BYTES for change in still_unsynced)
-        self.forget(inode, end=covered)
+        self.forget(inode, covered)
         return last.number

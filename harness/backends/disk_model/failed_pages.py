@@ -14,42 +14,32 @@ Sources:
   once. The model drops them no sooner than at the last close.
 """
 
-from collections.abc import Iterator
-
 from harness.backends.disk_model.ranges import PAGE
 from harness.backends.disk_model.unsynced import END_OF_FILE, Change, restore
 
 
-class FailedPages:
-    __slots__ = ("_writes",)
+class FailedPages(dict[int, list[Change]]):
+    """The offset of a page -> the writes to it that the disk lacks, the oldest first."""
 
-    def __init__(self) -> None:
-        self._writes: dict[int, list[Change]] = {}
-        """The offset of a page -> the writes to it that the disk lacks, the oldest first."""
-
-    def __bool__(self) -> bool:
-        return bool(self._writes)
-
-    def __iter__(self) -> Iterator[int]:
-        return iter(self._writes)
+    __slots__ = ()
 
     def add(self, write: Change) -> None:
         for page in _pages(write.offset, write.end):
             part = write.part(max(page, write.offset), min(page + PAGE, write.end))
-            self._writes.setdefault(page, []).append(part)
+            self.setdefault(page, []).append(part)
 
     def overlaps(self, start: int, end: int) -> bool:
-        writes = (write for page in _pages(start, end) for write in self._writes.get(page, ()))
+        writes = (write for page in _pages(start, end) for write in self.get(page, ()))
         return any(write.offset < end and start < write.end for write in writes)
 
     def take(self, start: int, end: int) -> list[Change]:
         """Remove the pages that overlap these bytes, and return their failed writes."""
-        return [write for page in _pages(start, end) for write in self._writes.pop(page, ())]
+        return [write for page in _pages(start, end) for write in self.pop(page, ())]
 
     def evict(self, fd: int, start: int = 0, end: int = END_OF_FILE) -> None:
         """Give the pages that lie wholly between ``start`` and ``end`` the bytes that they have on the disk."""
-        for page in [page for page in self._writes if start <= page <= end - PAGE]:
-            for write in reversed(self._writes.pop(page)):
+        for page in [page for page in self if start <= page <= end - PAGE]:
+            for write in reversed(self.pop(page)):
                 restore(fd, write, write.offset, write.end)
 
 

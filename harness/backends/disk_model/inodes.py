@@ -90,7 +90,7 @@ class Inode:
 
     def relative_path(self, *below: bytes) -> str:
         """Return its latest path relative to the root, or the path of the entry ``below`` it."""
-        names = [*below, *(inode.name for inode in self.lineage())]
+        names = [*below, *[inode.name for inode in self.lineage()]]
         return b"/".join(reversed(names)).decode(errors="replace") or "."
 
 

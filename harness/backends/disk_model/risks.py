@@ -4,7 +4,9 @@ import stat
 from bisect import bisect_right
 from collections.abc import Callable, Sequence
 from itertools import islice
-from typing import NamedTuple
+from operator import attrgetter
+
+import msgspec
 
 from harness.backends.disk_model.inodes import EXPIRE_NS, Inode, NameChange
 from harness.backends.disk_model.unsynced import SECTOR_BYTES
@@ -16,7 +18,7 @@ WRITES_MAX = 64
 """For the same reason, only this many of a file's latest writes are examined when a sync begins."""
 
 
-class Moment(NamedTuple):
+class Moment(msgspec.Struct, frozen=True, gc=False):
     """A point in a disk's history: the sequence numbers of its latest change of data, and of names."""
 
     data: int
@@ -25,6 +27,7 @@ class Moment(NamedTuple):
 
 _NOW = Moment(data=1 << 63, names=1 << 63)
 """Later than every change."""
+_number = attrgetter("number")
 
 
 class RiskFinder:
@@ -80,19 +83,23 @@ class RiskFinder:
 
     def sync_begins(self, inode: Inode, start: int, end: int) -> None:
         """Until a sync of these bytes ends, the disk may store the writes that it covers in any order."""
-        recent = inode.unsynced[-WRITES_MAX:]
-        writes = [change for change in recent if change.length and change.offset < end and start < change.end]
+        changes = inode.unsynced
+        if len(changes) == 1 and changes[0].last_write_offset == changes[0].offset:  # a single write has no order
+            return
+        writes = [
+            change for change in changes[-WRITES_MAX:] if change.length and change.offset < end and start < change.end
+        ]
         if not writes or not inode.links:
             return
         are_several = len(writes) > 1 or writes[0].last_write_offset != writes[0].offset
-        first_sector = min(write.offset for write in writes) // SECTOR_BYTES
-        last_sector = max(write.end - 1 for write in writes) // SECTOR_BYTES
+        first_sector = min([write.offset for write in writes]) // SECTOR_BYTES
+        last_sector = (max([write.end for write in writes]) - 1) // SECTOR_BYTES
         if are_several and first_sector != last_sector:
             self._report(disk_risks.SYNC_UNORDERED, inode)
 
     def synced(self, inode: Inode, modified: Moment) -> None:
         """A sync has made changes of the inode durable, the last of which happened at ``modified``."""
-        inherited = self._prune_and_list_unsynced(self.inherited, self._restart)
+        inherited = self._prune_and_list_unsynced(self.inherited, self._restart) if self.inherited else ()
         for other in inherited:
             if other is not inode:
                 self._report(disk_risks.SYNC_OVER_INHERITED, other, inode)
@@ -108,7 +115,7 @@ class RiskFinder:
 
     def has_unsynced_data(self, inode: Inode, until: Moment = _NOW) -> bool:
         """Changes expire in order, so it is enough to look at the newest one up to that moment."""
-        count = bisect_right(inode.unsynced, until.data, key=lambda change: change.number)
+        count = bisect_right(inode.unsynced, until.data, key=_number)
         return count > 0 and self._is_recent(inode.unsynced[count - 1].time_ns)
 
     def _has_unsynced_name(self, inode: Inode, until: Moment) -> bool:
@@ -119,6 +126,8 @@ class RiskFinder:
 
     def _is_unsynced(self, inode: Inode, until: Moment) -> bool:
         """Whether a power cut could undo a change of the inode that was made up to that moment."""
+        if not (inode.unsynced or self._journal):
+            return False
         return inode.links > 0 and (self.has_unsynced_data(inode, until) or self._has_unsynced_name(inode, until))
 
     def _is_recent(self, time_ns: int) -> bool:
@@ -127,7 +136,7 @@ class RiskFinder:
     def _prune_and_list_unsynced(self, files: dict[Inode, None], until: Moment) -> list[Inode]:
         """Check the newest of ``files``. Return the unsynced ones, and remove the others."""
         unsynced = []
-        for inode in list(islice(reversed(files), FILES_MAX)):
+        for inode in [*files][::-1] if len(files) <= FILES_MAX else [*islice(reversed(files), FILES_MAX)]:
             if self._is_unsynced(inode, until):
                 unsynced.append(inode)
             else:

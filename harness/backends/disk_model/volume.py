@@ -87,9 +87,13 @@ class Volume:
         """The number of changes that became durable without a sync, because too much was unsynced."""
         return self._journal.written_back + self._data.written_back
 
-    def _observe(self, operation: str, *inodes: Inode) -> None:
-        if self.observer is not None:
-            self.observer(operation, *map(self._journal.path_of, inodes))
+    def _observe(self, operation: str, inode: Inode, other: Inode | None = None) -> None:
+        if self.observer is None:
+            return
+        if other is None:
+            self.observer(operation, self._journal.path_of(inode))
+        else:
+            self.observer(operation, self._journal.path_of(inode), self._journal.path_of(other))
 
     def _observe_entry(self, operation: str, folder: Inode, name: bytes) -> None:
         if self.observer is not None:
@@ -236,7 +240,7 @@ class Volume:
         self.risks.changed(inode)
         if inode.failed_pages:
             self._make_dirty_again(inode, offset, offset + written)
-        if offset != size or not self._data.join_append(inode, offset, written, now):
+        if offset != size or not inode.unsynced or not self._data.join_append(inode, offset, written, now):
             self._data.record(inode, Change(offset, written, old, size, now))
         if offset + written > size:
             inode.size = offset + written
@@ -327,7 +331,8 @@ class Volume:
         if inode is None:
             return Coverage(list(self._data.dirty_files), self._data.seq, self._journal.seq)
         last_name = inode.fdatasync_seq if data_only else inode.fsync_seq
-        ((start, end),) = whole_pages([(start, end)])
+        if start or end < END_OF_FILE:
+            ((start, end),) = whole_pages([(start, end)])
         self.risks.sync_begins(inode, start, end)
         return Coverage([inode], self._data.seq, last_name, start, end)
 
@@ -336,14 +341,15 @@ class Volume:
         files = coverage.files
         uncommitted_names = len(self._journal.uncommitted)
         last_synced = [self._data.end_sync(inode, coverage) for inode in files]
-        self._journal.commit(coverage.last_name)
+        if uncommitted_names:
+            self._journal.commit(coverage.last_name)
         if len(files) == 1:
             (inode,) = files
             self._observe("sync", inode)
             (data_seq,) = last_synced
             committed_names = len(self._journal.uncommitted) < uncommitted_names
             if data_seq or committed_names:
-                self.risks.synced(inode, Moment(data=data_seq or coverage.last_change, names=inode.fsync_seq))
+                self.risks.synced(inode, Moment(data_seq or coverage.last_change, inode.fsync_seq))
         elif files:
             self._observe("sync", self.top)
         self.risks.sync_succeeded()

@@ -4,8 +4,9 @@ import errno
 import os
 import select
 import stat
-from dataclasses import dataclass
 from operator import attrgetter
+
+import msgspec
 
 from harness.programs.in_process.core.interpreter import HOST
 from harness.programs.in_process.core.threads import Process, Thread, leave, os_error
@@ -13,11 +14,11 @@ from harness.programs.virtual.kernel.descriptors import Description
 
 READABLE = select.POLLIN
 WRITABLE = select.POLLOUT
+_wait_number = attrgetter("wait_number")
 _OWNER = (os.getuid(), os.getgid())
 
 
-@dataclass(eq=False, slots=True)
-class Watch:
+class Watch(msgspec.Struct, eq=False):
     """A file in the list of an epoll instance."""
 
     number: int
@@ -25,6 +26,7 @@ class Watch:
     fd: int
     file: File
     mask: int
+    """0 once it has been removed."""
     changed: dict[int, Watch]
     """The instance's watches that may be ready, by number."""
     waiters: list[Thread]
@@ -88,15 +90,16 @@ class File(Description):
         for watch in self.watches:
             watch.changed[watch.number] = watch
             if watch.waiters:
-                waiters = sorted(waiters + watch.waiters, key=attrgetter("wait_number"))
+                waiters = sorted(waiters + watch.waiters, key=_wait_number) if waiters else watch.waiters
         for thread in waiters:
             thread.scheduler.wake(thread)
 
     def wait(self, thread: Thread, deadline: int | None) -> None:
         """Wait for a change, or raise what Python's call would. As on Linux, the file stays open meanwhile."""
-        if deadline is None and self.status_flags & os.O_NONBLOCK:
-            raise os_error(errno.EAGAIN)
-        if thread.is_past(deadline):
+        if deadline is None:
+            if self.status_flags & os.O_NONBLOCK:
+                raise os_error(errno.EAGAIN)
+        elif thread.is_past(deadline):
             raise TimeoutError("timed out")
         self.references += 1
         thread.awaited = self
@@ -106,15 +109,21 @@ class File(Description):
             thread.awaited = None
             self.drop()
 
-    def read_some(self, thread: Thread, size: int, flags: int = 0, deadline: int | None = None) -> bytes:
-        while (data := self.try_read(thread, size, flags)) is None:
-            self.wait(thread, deadline)
+    def read_some(self, thread: Thread, size: int) -> bytes:
+        while (data := self.try_read(thread, size, 0)) is None:
+            self.wait(thread, None)
         return data
 
-    def write_some(self, thread: Thread, data: bytes, deadline: int | None = None) -> int:
+    def write_some(self, thread: Thread, data: bytes) -> int:
         """A blocking descriptor takes everything."""
-        while (done := self.try_write(thread, data)) is None:
+        done = self.try_write(thread, data)
+        return done if done == len(data) else self.write_rest(thread, data, done, None)
+
+    def write_rest(self, thread: Thread, data: bytes, done: int | None, deadline: int | None) -> int:
+        """Go on after a ``try_write`` that has not taken everything."""
+        while done is None:
             self.wait(thread, deadline)
+            done = self.try_write(thread, data)
         while done < len(data) and not self.status_flags & os.O_NONBLOCK and self.can_be_polled:
             if self.events() & select.POLLERR:  # the next call reports it
                 break
@@ -129,11 +138,24 @@ class File(Description):
         return done
 
 
+def take(buffer: bytearray, size: int) -> bytes:
+    """Remove the first bytes. For only a part, ``take_bytes`` would copy all the others."""
+    if size >= len(buffer):
+        return buffer.take_bytes()
+    data = bytes(buffer[:size])
+    del buffer[:size]
+    return data
+
+
 def status_of(
     mode: int, number: int = 1, size: int = 0, links: int = 1, time_ns: int = 0, device: int = 1
 ) -> os.stat_result:
-    seconds = time_ns // 10**9
-    times = {f"st_{kind}time{unit}": value for kind in "amc" for unit, value in (("", time_ns / 1e9), ("_ns", time_ns))}
-    blocks = {"st_blksize": 4096, "st_blocks": -(-size // 4096) * 8, "st_rdev": 0}
+    seconds, precise = time_ns // 10**9, time_ns / 1e9
+    shown = (mode, number, device, links, *_OWNER, size, seconds, seconds, seconds)
+    hidden = {
+        "st_atime": precise, "st_mtime": precise, "st_ctime": precise,
+        "st_atime_ns": time_ns, "st_mtime_ns": time_ns, "st_ctime_ns": time_ns,
+        "st_blksize": 4096, "st_blocks": -(-size // 4096) * 8, "st_rdev": 0,
+    }  # fmt: skip
     with HOST.activated():  # the constructor looks for the real module ``posix``
-        return os.stat_result((mode, number, device, links, *_OWNER, size, *[seconds] * 3), times | blocks)
+        return os.stat_result(shown, hidden)

@@ -26,6 +26,7 @@ _DEVICES: dict[str, Callable[[], File]] = {"/dev/null": Null, "/dev/urandom": En
 _STREAMS = {"/dev/stdin": 0, "/dev/stdout": 1, "/dev/stderr": 2}
 _ABOVE_DISKS = tuple(str(folder) for folder in (FOLDERS, FOLDERS.parent))
 _DIFFERENT_IN_A_NODE = ("/proc/", "/sys/", "/dev/", "/run/", "/etc/hosts/", "/etc/hostname/", "/etc/resolv.conf/")
+_FOLDERS = str(FOLDERS)
 _ASSERTIONS = str(FOLDERS / assertions.FOLDER)
 
 
@@ -40,12 +41,12 @@ HOST_FILES = _Host()
 
 
 def absolute(thread: Thread, path: Any) -> str:
-    text = os.fsdecode(path)
+    text = path if type(path) is str else os.fsdecode(path)
     if not text:
         raise os_error(errno.ENOENT)
     if "\0" in text:
         raise for_program(ValueError("embedded null byte"))
-    full_path = os.path.normpath(os.path.join(thread.process.directory, text))  # noqa: PTH118
+    full_path = os.path.normpath(text if text[0] == "/" else f"{thread.process.directory.removesuffix('/')}/{text}")
     if text.endswith("/") and (names := on_disk(thread, full_path)):
         with suppress(FileNotFoundError):
             if not disk_of(thread).find(names).is_folder:
@@ -55,7 +56,7 @@ def absolute(thread: Thread, path: Any) -> str:
 
 def on_disk(thread: Thread, path: str) -> Names | None:
     """The names below the node's folder, if the absolute path is there."""
-    folder = f"{FOLDERS}/{thread.machine.name}/"
+    folder = f"{_FOLDERS}/{thread.machine.name}/"
     if thread.machine.disk is None or not f"{path}/".startswith(folder):
         return None
     return os.fsencode(path[len(folder) :]).split(b"/") if len(path) > len(folder) else []
@@ -91,7 +92,8 @@ def on_host(path: str) -> str:
 
 def status(thread: Thread, path: str, *, follows: bool) -> os.stat_result:
     if (names := on_disk(thread, path)) is not None:
-        return disk_of(thread).status(disk_of(thread).find(names))
+        disk = disk_of(thread)
+        return disk.status(disk.find(names))
     if path in _ABOVE_DISKS:
         return status_of(stat.S_IFDIR | 0o755)
     if path in _DEVICES:
@@ -99,7 +101,7 @@ def status(thread: Thread, path: str, *, follows: bool) -> os.stat_result:
     real = in_record(thread, path) or on_host(path)
     if not follows and Path(path).is_symlink():
         return os.lstat(path)
-    return Path(real).stat()
+    return os.stat(real)  # noqa: PTH116
 
 
 def entries(thread: Thread, path: str) -> list[str]:

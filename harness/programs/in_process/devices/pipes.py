@@ -13,9 +13,8 @@ from collections import deque
 from itertools import count
 from typing import Any
 
-from harness.programs.in_process.core.files import READABLE, WRITABLE, File
+from harness.programs.in_process.core.files import READABLE, WRITABLE, File, take
 from harness.programs.in_process.core.threads import Thread, os_error
-from harness.programs.virtual.tracer.late_threads import draw_delay_ns
 from harness.programs.virtual.tracer.pipe_traffic import PipeTraffic
 from harness.record.activity import Act
 
@@ -55,7 +54,7 @@ class Pipe:
         self._reader_pid = 0
         self._written_bytes = 0
         self._writes: deque[tuple[int, int, int]] = deque()
-        """For each unread write: the offset at which it ends, its process, and the number of its observation."""
+        """For each unread write that someone follows: where it ends, its process, and the number of its observation."""
         TRAFFIC.add(self)
 
     def read(self, thread: Thread, size: int, flags: int) -> bytes | None:
@@ -65,14 +64,15 @@ class Pipe:
             TRAFFIC.note_reader(self, pid)
         if not self.data:
             return None if self.writer and size else b""
-        data = bytes(self.data[:size])
         if flags & _PEEK:
-            return data
-        del self.data[:size]
+            return bytes(self.data[:size])
+        data = take(self.data, size)
         thread.note(Act.RECEIVE)
-        self._note_read(thread)
-        if self.writer is not None:
-            self.writer.wake_waiters()
+        if self._writes:
+            self._note_read(thread)
+        writer = self.writer
+        if writer is not None and (writer.waiters or writer.watches):
+            writer.wake_waiters()
         return data
 
     def _note_read(self, thread: Thread) -> None:
@@ -93,9 +93,10 @@ class Pipe:
         if self.reader is None:
             raise os_error(errno.EPIPE)
         room = self.capacity - len(self.data)
-        if room < min(len(data), select.PIPE_BUF):
-            return None
-        data = data[:room]
+        if room < len(data):
+            if room < select.PIPE_BUF:
+                return None
+            data = data[:room]
         machine = thread.machine
         if len(machine.processes) > 1:
             machine.pipe_writes += 1
@@ -110,7 +111,8 @@ class Pipe:
     def put(self, data: bytes, pid: int = 0, observed: int = 0) -> None:
         self.data += data
         self._written_bytes += len(data)
-        self._writes.append((self._written_bytes, pid, observed))
+        if observed or (pid and TRAFFIC.vote_senders is not None):
+            self._writes.append((self._written_bytes, pid, observed))
         if self.reader is not None:
             self.reader.wake_waiters()
 
@@ -120,11 +122,13 @@ class Pipe:
     def hold_sender(self, thread: Thread, *, is_feeder: bool) -> None:
         """A feeder thread is late once for all the messages that it has found when it woke up."""
         machine = thread.machine
-        if (machine.number, machine.number) not in machine.network.links.by_link or not self._leads_elsewhere(thread):
+        rules = machine.network.links.rules_on[machine.number, machine.number]
+        if not rules.rules or not self._leads_elsewhere(thread):
             return
         if thread.has_waited or not is_feeder:
-            thread.delay(draw_delay_ns(thread, [self._reader_pid]))
-        thread.finish(TRAFFIC.wait_while_cut(thread, [self], is_feeder=is_feeder))  # type: ignore[list-item]
+            thread.delay(rules.lateness_ns(thread.scheduler.now, thread.process.pid, (self._reader_pid,)))
+        if rules.cuts:
+            thread.finish(TRAFFIC.wait_while_cut(thread, [self], is_feeder=is_feeder))  # type: ignore[list-item]
         thread.has_waited = False
 
     def close_reader(self) -> None:
@@ -160,18 +164,17 @@ class PipeEnd(File):
             events |= READABLE if incoming.data else 0
             if incoming.writer is None:
                 events |= READABLE | select.POLLRDHUP if self.is_socket else select.POLLHUP
-        if self._is_reset():
-            events |= select.POLLERR
         if outgoing is not None:
             events |= WRITABLE if outgoing.capacity - len(outgoing.data) >= select.PIPE_BUF else 0
             if outgoing.reader is None:
                 events |= select.POLLHUP if self.is_socket else select.POLLERR
+                events |= select.POLLERR if self._is_reset() else 0
         return events
 
     def try_read(self, thread: Thread, size: int, flags: int) -> bytes | None:
         if self.incoming is None:
             raise os_error(errno.EBADF)
-        if self.outgoing is not None and not self.incoming.data and self._is_reset():
+        if self.outgoing is not None and self.outgoing.reader is None and not self.incoming.data and self._is_reset():
             self.outgoing.data.clear()
             raise os_error(errno.ECONNRESET)
         return self.incoming.read(thread, size, flags)

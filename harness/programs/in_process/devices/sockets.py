@@ -9,7 +9,7 @@ import socket
 import stat
 from typing import Any
 
-from harness.programs.in_process.core.files import READABLE, WRITABLE, File
+from harness.programs.in_process.core.files import READABLE, WRITABLE, File, take
 from harness.programs.in_process.core.threads import Thread, os_error
 from harness.programs.virtual.kernel import tracee
 from harness.programs.virtual.kernel.machine import Machine
@@ -54,8 +54,7 @@ class _InMemory(File, InetSocket):
         self.end = None
         self.wake_waiters()
 
-    def wait(self, thread: Thread, deadline: int | None) -> None:  # type: ignore[override]
-        File.wait(self, thread, deadline)
+    wait = File.wait  # type: ignore[assignment]
 
 
 class Udp(_InMemory, UdpSocket):
@@ -81,18 +80,17 @@ class Udp(_InMemory, UdpSocket):
 
     def try_read(self, thread: Thread, size: int, flags: int) -> bytes | None:
         received = self.try_receive(thread, flags)
-        if isinstance(received, bool):
+        if received is True or received is False:
             return None if received else b""
         return received.data[:size]
 
     def unread_bytes(self) -> int:
         return len(self.items[0].data) if self.items and self.items[0] is not None else 0
 
-    def try_write(self, thread: Thread, data: bytes) -> int:
-        return self.send_to(thread, data, None)
-
-    def send_to(self, thread: Thread, data: bytes, address: Address | None) -> int:
-        sent = checked(self.send(thread, _ANY_FD, data, address))
+    def try_write(self, thread: Thread, data: bytes, address: Address | None = None) -> int:
+        sent = self.send(thread, _ANY_FD, data, address)
+        if sent < 0:
+            raise os_error(-sent)
         thread.note(Act.SEND)
         return sent
 
@@ -111,18 +109,23 @@ class Udp(_InMemory, UdpSocket):
 class _Inbox:
     """What has reached a TCP socket. It has the methods that the model calls on its end of a socket pair."""
 
+    __slots__ = ("_socket", "capacity_bytes", "data", "has_ended")
+
     def __init__(self, sock: Tcp) -> None:
         self._socket = sock
         self.data = bytearray()
+        self.capacity_bytes = 0
         self.has_ended = False
 
     def send(self, segment: bytes, flags: int) -> int:
-        room = self._socket.capacity_bytes() - len(self.data)
-        if room <= 0:
-            raise os_error(errno.EAGAIN)
-        self.data += segment[:room]
+        room = self.capacity_bytes - len(self.data)
+        if room < len(segment):
+            if room <= 0:
+                raise os_error(errno.EAGAIN)
+            segment = segment[:room]
+        self.data += segment
         self._socket.wake_waiters()
-        return min(room, len(segment))
+        return len(segment)
 
     def shutdown(self, how: int) -> None:
         self.has_ended = True
@@ -133,26 +136,29 @@ class _Inbox:
         self._socket.wake_waiters()
 
     def setsockopt(self, level: int, name: int, value: int) -> None:
-        pass
+        """The model sets only the size, which Linux doubles."""
+        self.capacity_bytes = 2 * value
 
     def fileno(self) -> int:
         return _INVALID_FD
 
 
 class Tcp(_InMemory, TcpSocket):
+    _file_key = (0, 0)
+
     def __init__(self, machine: Machine, family: int) -> None:
         File.__init__(self)
         TcpSocket.__init__(self, machine, family)
         self.inbox = _Inbox(self)
-        self._file_key = (0, 0)
 
     def install(self, thread: Any, flags: int = 0, replacing: int | None = None) -> int:
-        self.end = self.inbox  # type: ignore[assignment]
+        self._open_inbox()
         fd: int = thread.process.add(self)
         return fd
 
-    def capacity_bytes(self) -> int:
-        return 2 * self._received.capacity_bytes
+    def _open_inbox(self) -> None:
+        self.end = self.inbox  # type: ignore[assignment]
+        self.inbox.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, self._received.capacity_bytes)
 
     def _plug(self, thread: tracee.Thread, fd: int) -> None:
         self.window.plugged = True
@@ -177,15 +183,19 @@ class Tcp(_InMemory, TcpSocket):
         return 0
 
     def try_read(self, thread: Thread, size: int, flags: int) -> bytes | None:
-        if self.state in (NEW, LISTENING) or self._connect_failed:
+        if self.state != OPEN and (self.state in (NEW, LISTENING) or self._connect_failed):
             raise os_error(errno.ENOTCONN)
         waiting = self.inbox.data
         if not waiting:
             return self._read_end() if size else b""
-        data = bytes(waiting[:size])
-        if not flags & _PEEK:
-            del waiting[:size]
-            self._note_read(thread)
+        if flags & _PEEK:
+            return bytes(waiting[:size])
+        data = take(waiting, size)
+        thread.note(Act.RECEIVE)
+        if self._received.unread:
+            self._received.deliver()
+        if self.machine.observer is not None:
+            self._observe_read(thread, self.machine.observer)
         return data
 
     def unread_bytes(self) -> int:
@@ -199,22 +209,16 @@ class Tcp(_InMemory, TcpSocket):
             raise os_error(error)
         return b"" if self.inbox.has_ended or self.state == CLOSED else None
 
-    def _note_read(self, thread: Thread) -> None:
-        thread.note(Act.RECEIVE)
-        if self._received.unread:
-            self._received.deliver()
-        observer: Any = self.machine.observer
-        if observer is not None:
-            held_back = sum(len(segment) for segment in self._received.unread if isinstance(segment, bytes))
-            observer.read_stream(thread, self, len(self.inbox.data) + held_back)
+    def _observe_read(self, thread: Thread, observer: Any) -> None:
+        held_back = sum(len(segment) for segment in self._received.unread if isinstance(segment, bytes))
+        observer.read_stream(thread, self, len(self.inbox.data) + held_back)
 
     def try_write(self, thread: Thread, data: bytes) -> int | None:
-        sent = self.send(thread, _ANY_FD, data, _NO_SIGNAL)
-        if sent == -errno.EAGAIN:
-            return None
-        checked(sent)
-        thread.note(Act.SEND)
-        return sent  # type: ignore[no-any-return]
+        sent: int = self.send(thread, _ANY_FD, data, _NO_SIGNAL)
+        if sent >= 0:
+            thread.note(Act.SEND)
+            return sent
+        return None if sent == -errno.EAGAIN else checked(sent)
 
     def try_connect(self, thread: Thread, address: Address) -> int:
         """Returns the error number, or 0."""
@@ -230,7 +234,7 @@ class Tcp(_InMemory, TcpSocket):
         new = Tcp(self.machine, self.family)
         new.options.values.update(self.options.values)
         new.status_flags = self.status_flags
-        new.end = new.inbox  # type: ignore[assignment]
+        new._open_inbox()
         files = thread.process.files
         for fd in [fd for fd, file in files.items() if file is self]:
             files[fd] = new

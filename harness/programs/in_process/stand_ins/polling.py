@@ -10,7 +10,7 @@ from typing import Any, Self
 from harness.programs.in_process.core.calls import query, system_call
 from harness.programs.in_process.core.files import READABLE, WRITABLE, File, Watch
 from harness.programs.in_process.core.interpreter import Active
-from harness.programs.in_process.core.threads import Thread, cpu, for_program, leave, os_error
+from harness.programs.in_process.core.threads import cpu, for_program, leave, os_error
 from harness.programs.in_process.stand_ins.building import like, stand_in
 from harness.programs.virtual.kernel.x86_64 import NUMBERS
 
@@ -28,14 +28,16 @@ def descriptor_of(source: Any) -> int:
     return fd
 
 
-def _until_ready[Ready: Collection[Any]](
-    thread: Thread, files: Callable[[], Collection[File]], look: Callable[[], Ready], timeout_s: float | None
-) -> Ready:
+def _until_ready[Ready](
+    files: Callable[[], Collection[File]], look: Callable[[], list[Ready]], timeout_s: float | None
+) -> list[Ready]:
     """Wait until ``look`` finds something. Call this after it has found nothing."""
+    thread = cpu.thread
     if timeout_s == 0:
+        wait_count = thread.wait_count
         thread.count_poll()
-        return look()
-    deadline = thread.deadline_after(timeout_s)
+        return [] if thread.wait_count == wait_count else look()
+    deadline = None if timeout_s is None else thread.deadline_after(timeout_s)
     while True:
         watched = files()
         if not watched:
@@ -57,8 +59,7 @@ def select_(
 ) -> tuple[list[Any], list[Any], list[Any]]:
     if timeout is not None and timeout < 0:
         raise for_program(ValueError("timeout must be non-negative"))
-    thread = cpu.thread
-    file_of = thread.process.file
+    file_of = cpu.thread.process.file
     wanted = [(source, file_of(descriptor_of(source)), _SELECTS_READER) for source in readers]
     if writers:
         wanted += [(source, file_of(descriptor_of(source)), _SELECTS_WRITER) for source in writers]
@@ -68,7 +69,7 @@ def select_(
     def look() -> list[tuple[Any, int]]:
         return [(source, mask) for source, file, mask in wanted if file.events() & mask]
 
-    ready = look() or _until_ready(thread, lambda: [file for _, file, _ in wanted], look, timeout)
+    ready = look() or _until_ready(lambda: [file for _, file, _ in wanted], look, timeout)
     readable = [source for source, mask in ready if mask == _SELECTS_READER]
     return readable, [source for source, mask in ready if mask == _SELECTS_WRITER], []
 
@@ -90,17 +91,22 @@ class Poll:
     def unregister(self, source: Any) -> None:
         del self._wanted[descriptor_of(source)]
 
+    def _ready(self) -> list[tuple[int, int]]:
+        files = cpu.thread.process.files
+        return [
+            (fd, events)
+            for fd, mask in self._wanted.items()
+            if (events := files[fd].events() & mask if fd in files else select.POLLNVAL)
+        ]
+
+    def _files(self) -> list[File]:
+        files = cpu.thread.process.files
+        return [files[fd] for fd in self._wanted if fd in files]
+
     @system_call("poll")
     def poll(self, timeout: float | None = None) -> list[tuple[int, int]]:
-        thread = cpu.thread
-        files, wanted = thread.process.files, self._wanted
-
-        def look() -> list[tuple[int, int]]:
-            found = [(fd, files[fd].events() & mask if fd in files else select.POLLNVAL) for fd, mask in wanted.items()]
-            return [pair for pair in found if pair[1]]
-
         timeout_s = None if timeout is None or timeout < 0 else timeout / 1000
-        return look() or _until_ready(thread, lambda: [files[fd] for fd in wanted if fd in files], look, timeout_s)
+        return self._ready() or _until_ready(self._files, self._ready, timeout_s)
 
 
 class _Interests(File):
@@ -124,13 +130,16 @@ class _Interests(File):
         while self._removed and not self.waiters:
             watch = self._removed.pop()
             watch.file.watches.remove(watch)
-        found = []
-        for number, watch in sorted(self._changed.items()):
-            is_watched = watch.file.references and self._watches.get(watch.fd) is watch
-            if is_watched and (events := watch.file.events() & watch.mask):
+        changed = self._changed
+        found: list[tuple[int, int]] = []
+        if not changed:
+            return found
+        for number in sorted(changed) if len(changed) > 1 else [*changed]:
+            watch = changed[number]
+            if watch.mask and watch.file.references and (events := watch.file.events() & watch.mask):
                 found.append((watch.fd, events))
             else:
-                del self._changed[number]
+                del changed[number]
         return found
 
     def files(self) -> list[File]:
@@ -153,6 +162,7 @@ class _Interests(File):
         watch = self._watches.pop(fd, None)
         if watch is None:
             return None
+        watch.mask = 0
         self._removed.append(watch)
         return watch.file
 
@@ -162,6 +172,7 @@ class _Interests(File):
             for watch in (*self._watches.values(), *self._removed):
                 watch.file.watches.remove(watch)
             self._watches.clear()
+            self._changed.clear()
             self._removed.clear()
 
 
@@ -225,7 +236,7 @@ class Epoll:
             self.fileno()
         interests = self._interests
         timeout_s = None if timeout is None or timeout < 0 else timeout
-        ready = interests.ready() or _until_ready(cpu.thread, interests.files, interests.ready, timeout_s)
+        ready = interests.ready() or _until_ready(interests.files, interests.ready, timeout_s)
         return ready if maxevents < 0 else ready[:maxevents]
 
 

@@ -17,7 +17,7 @@ _RECURSIVE = 0
 _numbers = count(1)
 
 
-@dataclass(eq=False)
+@dataclass(eq=False, slots=True)
 class Semaphore:
     value: int
     number: int = field(default_factory=lambda: next(_numbers))

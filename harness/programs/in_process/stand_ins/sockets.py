@@ -5,10 +5,12 @@ import errno
 import socket
 import struct
 from collections.abc import Buffer, Iterable
+from operator import attrgetter
 from types import ModuleType
 from typing import Any
 
 from harness.programs.in_process.core.calls import query, system_call
+from harness.programs.in_process.core.files import File
 from harness.programs.in_process.core.interpreter import Active
 from harness.programs.in_process.core.threads import Thread, cpu, for_program, leave, os_error
 from harness.programs.in_process.devices.pipes import PipeEnd, new_socket_pair
@@ -21,18 +23,21 @@ from harness.programs.virtual.network.links import CLOSE, MAPPED, SYN_SENT, Addr
 _TYPE_MASK = 0xF
 _DONT_WAIT = int(socket.MSG_DONTWAIT)
 _WAIT_FOR_ALL = int(socket.MSG_WAITALL)
-_KNOWN_FLAGS = int(_DONT_WAIT | _WAIT_FOR_ALL | socket.MSG_PEEK | socket.MSG_NOSIGNAL | socket.MSG_MORE)
+_UNKNOWN_FLAGS = ~int(_DONT_WAIT | _WAIT_FOR_ALL | socket.MSG_PEEK | socket.MSG_NOSIGNAL | socket.MSG_MORE)
+_NONBLOCKING = int(socket.SOCK_NONBLOCK)
 _CLASSES: dict[int, type[Tcp | Udp]] = {socket.SOCK_STREAM: Tcp, socket.SOCK_DGRAM: Udp}
 _INET, _INET6, _UNIX = int(socket.AF_INET), int(socket.AF_INET6), int(socket.AF_UNIX)
 _STREAM = int(socket.SOCK_STREAM)
 
 
 def _as_bytes(data: Buffer) -> bytes:
-    if type(data) is bytes:
-        return data
     if not isinstance(data, Buffer):
         raise for_program(TypeError(f"a bytes-like object is required, not '{type(data).__name__}'"))
     return bytes(data)
+
+
+def _not_a_socket(file: File | None) -> OSError:
+    return os_error(errno.EBADF if file is None else errno.ENOTSOCK)
 
 
 class Socket:
@@ -56,20 +61,20 @@ class Socket:
         self.__type = int(getattr(file, "kind", _STREAM))
         self.__protocol = max(proto, 0)
         self.__timeout_s: float | None = None
-        if type > 0 and type & socket.SOCK_NONBLOCK:
+        if type > 0 and type & _NONBLOCKING:
             self.settimeout(0)
         elif Active.interpreter.socket_timeout_s is not None:
             self.settimeout(Active.interpreter.socket_timeout_s)
 
-    family = property(lambda self: self.__family)
-    type = property(lambda self: self.__type)
-    proto = property(lambda self: self.__protocol)
-    timeout = property(lambda self: self.__timeout_s)
+    family = property(attrgetter("_Socket__family"))
+    type = property(attrgetter("_Socket__type"))
+    proto = property(attrgetter("_Socket__protocol"))
+    timeout = property(attrgetter("_Socket__timeout_s"))
 
     def __file(self) -> Any:
         file = cpu.thread.process.files.get(self.__fd)
         if file is None or not file.is_socket:
-            raise os_error(errno.EBADF if file is None else errno.ENOTSOCK)
+            raise _not_a_socket(file)
         return file
 
     def __internet(self) -> Tcp | Udp:
@@ -82,7 +87,7 @@ class Socket:
         return cpu.thread.deadline_after(self.__timeout_s) if self.__timeout_s else None
 
     def __address(self, address: Any) -> Address:
-        host, port, *_ = address
+        host, port = address[:2]
         if not 0 <= port <= 0xFFFF or not isinstance(address, tuple):
             raise ValueError(address)
         return host_names.resolved(host, self.__family), port
@@ -210,64 +215,78 @@ class Socket:
 
     # -- sending
 
-    def __write(self, data: bytes, flags: int, deadline: int | None) -> int:
-        thread, file = cpu.thread, self.__file()
-        if flags & ~_KNOWN_FLAGS:
+    def __write(self, data: Buffer, flags: int, takes_all: bool) -> int:
+        thread = cpu.thread
+        if type(data) is not bytes:
+            data = _as_bytes(data)
+        file = thread.process.files.get(self.__fd)
+        if file is None or not file.is_socket:
+            raise _not_a_socket(file)
+        if flags and flags & _UNKNOWN_FLAGS:
             leave(f"it sends with the flags {flags:#x}")
-        if not flags & _DONT_WAIT:
-            return file.write_some(thread, data, deadline)  # type: ignore[no-any-return]
-        if (done := file.try_write(thread, data)) is None:
-            raise os_error(errno.EAGAIN)
-        return done  # type: ignore[no-any-return]
+        done = file.try_write(thread, data)
+        if done == len(data):
+            return done
+        deadline = self.__deadline()
+        while True:
+            if not flags & _DONT_WAIT:
+                done = file.write_rest(thread, data, done, deadline)
+            elif done is None:
+                raise os_error(errno.EAGAIN)
+            if not takes_all or not (data := data[done:]):
+                return done
+            file = self.__file()
+            done = file.try_write(thread, data)
 
     @system_call("sendto")
     def send(self, data: Buffer, flags: int = 0) -> int:
-        return self.__write(_as_bytes(data), flags, self.__deadline())
+        return self.__write(data, flags, False)
 
     @system_call("sendto")
     def sendall(self, data: Buffer, flags: int = 0) -> None:
-        rest, deadline = _as_bytes(data), self.__deadline()
-        while rest := rest[self.__write(rest, flags, deadline) :]:
-            pass
+        self.__write(data, flags, True)
 
     @system_call("sendto")
     def sendto(self, data: Buffer, *flags_and_address: Any) -> int:
-        return self.__send_to(_as_bytes(data), flags_and_address[-1])
+        return self.__send_to(data if type(data) is bytes else _as_bytes(data), flags_and_address[-1])
 
     @system_call("sendmsg")
     def sendmsg(self, buffers: Iterable[Buffer], ancillary: Any = (), flags: int = 0, address: Any = None) -> int:
         if list(ancillary):
             leave("it sends ancillary data")
         data = b"".join(buffers)
-        return self.__write(data, flags, self.__deadline()) if address is None else self.__send_to(data, address)
+        return self.__write(data, flags, False) if address is None else self.__send_to(data, address)
 
     def __send_to(self, data: bytes, address: Any) -> int:
         sock = self.__file()
         if type(sock) is not Udp:
-            return self.__write(data, 0, self.__deadline())
-        return sock.send_to(cpu.thread, data, self.__address(address))
+            return self.__write(data, 0, False)
+        return sock.try_write(cpu.thread, data, self.__address(address))
 
     # -- receiving
 
     def __read(self, size: int, flags: int) -> bytes:
-        thread, file = cpu.thread, self.__file()
-        if flags & ~_KNOWN_FLAGS or size < 0:
+        thread = cpu.thread
+        file = thread.process.files.get(self.__fd)
+        if file is None or not file.is_socket:
+            raise _not_a_socket(file)
+        if (flags and flags & _UNKNOWN_FLAGS) or size < 0:
             leave(f"it receives {size} bytes with the flags {flags:#x}")
-        data: bytes | None = file.try_read(thread, size, flags) if size else b""
+        data = file.try_read(thread, size, flags) if size else b""
         if data is None:
             if flags & _DONT_WAIT:
                 raise os_error(errno.EAGAIN)
-            data = file.read_some(thread, size, flags, self.__deadline())
-        waits_for_all = flags & _WAIT_FOR_ALL and self.__type == _STREAM and self.__timeout_s is None
-        if waits_for_all and flags & ~_WAIT_FOR_ALL:
-            leave("it combines MSG_WAITALL with other flags")
-        while waits_for_all and 0 < len(data) < size and (more := file.read_some(thread, size - len(data))):
-            data += more
+            deadline = self.__deadline()
+            while data is None:
+                file.wait(thread, deadline)
+                data = file.try_read(thread, size, flags)
+        if flags & _WAIT_FOR_ALL and self.__type == _STREAM and self.__timeout_s is None:
+            return _read_rest(thread, file, data, size, flags)
         return data
 
     def __read_from(self, size: int, flags: int) -> tuple[bytes, Any]:
         thread, sock = cpu.thread, self.__file()
-        if type(sock) is not Udp or flags & ~_KNOWN_FLAGS:
+        if type(sock) is not Udp or flags & _UNKNOWN_FLAGS:
             return self.__read(size, flags), None
         received = sock.try_receive(thread, flags)
         if received is True:
@@ -308,6 +327,14 @@ class Socket:
             data, source = self.__read_from(nbytes or len(view), flags)
             view[: len(data)] = data
         return len(data), source
+
+
+def _read_rest(thread: Thread, file: File, data: bytes, size: int, flags: int) -> bytes:
+    if flags != _WAIT_FOR_ALL:
+        leave("it combines MSG_WAITALL with other flags")
+    while 0 < len(data) < size and (more := file.read_some(thread, size - len(data))):
+        data += more
+    return data
 
 
 def _create(thread: Thread, family: int, kind: int) -> int:

@@ -10,7 +10,7 @@ import resource
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
-from functools import reduce
+from functools import partial, reduce
 from operator import or_
 from pathlib import Path
 from statistics import mode
@@ -36,7 +36,7 @@ from harness.programs.virtual.kernel.descriptors import UNLOGGED, Description, R
 from harness.programs.virtual.kernel.machine import Machine
 from harness.programs.virtual.kernel.tracee import Spans, Thread, Waiting
 from harness.programs.virtual.kernel.waiting import end_short_sleeps
-from harness.record.file_operations import MAX_OPERATIONS, FileOperation
+from harness.record.file_operations import MAX_OPERATIONS, OperationRow
 from nemesis.backend_interface import Evidence
 from nemesis.draws import stream
 from nemesis.faults.disks import LAST_ERROR
@@ -79,7 +79,7 @@ class Disk:
         self.device = home.stat().st_dev
         (home / "store").mkdir()
         self.volume = Volume(home / "store", uid=0, gid=0, now_ns=lambda: machine.scheduler.now)
-        self.operations: deque[FileOperation] = deque(maxlen=MAX_OPERATIONS)
+        self.operations: deque[OperationRow] = deque(maxlen=MAX_OPERATIONS)
         self.volume.observer = self.report_sites
         self.observer: FileObserverInterface | None = None
         self.counts = dict.fromkeys(COUNTS, 0)
@@ -99,15 +99,16 @@ class Disk:
         machine = self.machine
         if not machine.processes:  # the harness is preparing the disk
             return
-        if not machine.trust.is_whole:
-            self.operations.append(FileOperation(machine.scheduler.now, machine.name, operation, paths))
+        if machine.trust.tested:
+            self.operations.append((machine.scheduler.now, machine.name, operation, paths))
         if self.observer is not None:
             self.observer.changed_name(machine.scheduler.thread_in_call(), operation, *paths)
-        self.steps.names.observe(operation, *paths)
-        if self.steps.situations is not None:
-            self.steps.situations.after(operation, paths)
-        if sites := machine.scheduler.sites.file_operation(machine.number, operation, *paths):
-            self.steps.report(call or FileCall(operation, paths), sites)
+        steps, watcher = self.steps, machine.scheduler.sites
+        steps.names.observe(operation, *paths)
+        if steps.situations is not None:
+            steps.situations.after(operation, paths)
+        if watcher.follows_files and (sites := watcher.file_operation(machine.number, operation, *paths)):
+            steps.report(call or FileCall(operation, paths), sites)
 
     def program_starts(self) -> None:
         self.volume.program_starts()
@@ -193,7 +194,8 @@ class Disk:
             self.mappings.collect_all()
             coverage = self.volume.begin_sync(None)
         elif (inode := self.mirror.inode(file.number)) is not None:
-            self.mappings.collect(inode, start, end)
+            if inode in self.mappings.copies:
+                self.mappings.collect(inode, start, end)
             coverage = self.volume.begin_sync(inode, data_only, start, end)
         else:  # the model learns of a nameless file only if it gets a name, so note how much of it is durable by then
             size = END_OF_FILE if file.own_fd == NO_DESCRIPTOR else os.fstat(file.own_fd).st_size
@@ -399,16 +401,16 @@ class DiskFile(Description):
         if flags & os.O_DIRECT:
             check_alignment(at, len(data))
             self.note_direct_write()
-        data = data[: self._size_limit - at]
+        if at + len(data) > self._size_limit:
+            data = data[: self._size_limit - at]
         held = self.announce_write(at, len(data))
         if held is None:
-            return self._write(thread, at, data, flags, advances=offset is None)
+            return self._write(thread, at, data, flags, offset is None, END_OF_FILE)
+        return self.disk.run_held(thread, held, partial(self._write_part, thread, data, offset, flags))
 
-        def write_part(length: int) -> Result:
-            now_at = self._position(flags, offset)  # if the thread was stalled, others may have appended
-            return self._write(thread, now_at, data, flags, advances=offset is None, limit=length)
-
-        return self.disk.run_held(thread, held, write_part)
+    def _write_part(self, thread: Thread, data: bytes, offset: int | None, flags: int, length: int) -> Result:
+        at = self._position(flags, offset)  # if the thread was stalled, others may have appended
+        return self._write(thread, at, data, flags, offset is None, length)
 
     def _position(self, flags: int, offset: int | None) -> int:
         if flags & os.O_APPEND:
@@ -422,9 +424,7 @@ class DiskFile(Description):
     def seek(self, position: int) -> None:
         os.lseek(self.own_fd, position, os.SEEK_SET)
 
-    def _write(
-        self, thread: Thread, at: int, data: bytes, flags: int, *, advances: bool, limit: int = END_OF_FILE
-    ) -> Result:
+    def _write(self, thread: Thread, at: int, data: bytes, flags: int, advances: bool, limit: int) -> Result:
         written = self.store(thread, self.own_fd, at, data, limit)
         activity = self.disk.machine.scheduler.activity
         if activity is not None and self.log_tap is None:
@@ -440,9 +440,10 @@ class DiskFile(Description):
         """Write as much as fits, up to ``limit`` bytes, through the tracer's descriptor ``own_fd``. Raises OSError."""
         disk = self.disk
         inode = disk.mirror.inode(self.number)
-        disk.volume.check_io(inode)
+        if disk.volume.failures_left:
+            disk.volume.check_io(inode)
         asked = len(data)
-        data = data[: disk.space.take(inode, at, min(asked, limit))]
+        data = data[: disk.space.take(inode, at, asked if asked < limit else limit)]
         if inode is None:
             return os.pwrite(own_fd, data, at)
         disk.steps.check_rest(inode, at)
