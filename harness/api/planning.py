@@ -98,8 +98,9 @@ def black_box_tasks(named: str | SystemUsed, given: dict[str, Any], backend: str
     plan_options = replace(plan_options, system=system_used(plan_options), settings=(), virtual=virtual)
 
     def task(seed: int | None) -> Task:
+        has_run = plan_options.progress is not None and plan_options.progress.runs > 0
         with loading(system_used(plan_options).name):
-            plan = plan_for(replace(plan_options, seed=seed))
+            plan = plan_for(replace(plan_options, seed=seed), validates_episodes=not has_run)
         plan = replace(plan, settle_ns=given.get("settle_ns", plan.settle_ns))
         # The scheduler adapts generated plans during the run. Avoid that in virtual time, where replays must be exact.
         return task_of(plan, generated=False) if virtual else kind_for(plan).real_time_task(plan)

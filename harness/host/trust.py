@@ -37,7 +37,9 @@ class _Reading:
 
 _reading: ContextVar[_Reading | None] = ContextVar("reading", default=None)
 _noted: set[tuple[str, ...]] = set()
-_stored: set[Path] = set()
+_stored: dict[Path, set[tuple[str, ...]]] = {}
+"""By the directory of the receipts."""
+_RECEIPTS = "own-code"
 
 
 @contextmanager
@@ -80,10 +82,12 @@ def admit_file(path: Path) -> None:
 def remember_admitted() -> None:
     """Store the notes for later commands. If that fails, those ask for ``--trust``."""
     with suppress(OSError):
-        for receipt in set(map(_receipt, list(_noted))) - _stored:
+        stored = _stored.setdefault(cache_directory(_RECEIPTS), set())
+        for identity in _noted - stored:
+            receipt = _receipt(identity)
             receipt.parent.mkdir(0o700, parents=True, exist_ok=True)
             receipt.touch()
-            _stored.add(receipt)
+            stored.add(identity)
 
 
 def _is_own(identity: tuple[str, ...]) -> bool:
@@ -93,4 +97,4 @@ def _is_own(identity: tuple[str, ...]) -> bool:
 
 
 def _receipt(identity: tuple[str, ...]) -> Path:
-    return cache_directory("own-code") / hashlib.sha256(ascii(identity).encode()).hexdigest()
+    return cache_directory(_RECEIPTS) / hashlib.sha256(ascii(identity).encode()).hexdigest()

@@ -5,6 +5,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import partial
 from itertools import chain
+from operator import attrgetter
 from pathlib import Path
 from typing import cast
 
@@ -22,7 +23,7 @@ from harness.systems.loading.from_plan import system_of, system_used
 from harness.systems.loading.hooks import client_nodes, has_hook, images_of, trusted_names, undoing_actions
 from harness.systems.system import Cluster, Node, System, defines_leader, replaces_nodes
 from harness.workloads.catalogue import specified_workload
-from nemesis.faults import KINDS, KINDS_ON_CHILD, KindsWhere, Trait, kinds_with
+from nemesis.faults import KINDS, KINDS_ON_CHILD, Fault, KindsWhere, Trait, kinds_with
 from nemesis.faults.custom import CUSTOM, NOT_GENERATED
 from nemesis.faults.messages import WITHIN
 from nemesis.faults.processes import ProcessHost
@@ -87,23 +88,8 @@ def check_supported(plan: Plan, unsupported: Mapping[str, str]) -> None:
 
     Also raise it if the backend supports none of the requested fault kinds.
     """
-    sees_code = "stall" not in unsupported  # both need a backend that can stop a thread at a source line
-    for index, fault in enumerate(plan.faults):
-        if fault.while_forming and not sees_code:
-            raise UserError(f"faults[{index}]: while_forming needs virtual time; use torture simulate --system")
-        if fault.episode and not sees_code:
-            raise UserError(f"faults[{index}]: an episode needs virtual time; use torture simulate --system")
-        has_agents = kind_for(plan).has_inner_agents(plan.cluster) and not plan.client_links_faulty
-        is_between_agents = has_agents and may_mean_agents(fault) and KINDS[fault.kind].device == "link"
-        if (fault.params.get("way") == WITHIN or is_between_agents) and not sees_code:
-            raise UserError(f"faults[{index}]: {WITHIN_NEEDS_VIRTUAL_TIME}")
-        for event in (event_of(fault.trigger), event_of(fault.until)):
-            is_written_step = bool(split_anchor(event)[1]) and not fault.scenario
-            is_call = event.startswith(BEFORE) or operation_of(event) == "allocate" or is_request(event)
-            if (event.startswith(CODE) or is_call or is_written_step) and not sees_code:
-                raise UserError(
-                    f"faults[{index}]: only virtual time can wait for {event}; use torture simulate --system"
-                )
+    if "stall" in unsupported:  # the backend cannot stop a thread at a source line
+        _must_not_need_virtual_time(plan)
     if plan.storm is None:
         return
     impossible = impossible_kinds(system_of(plan), plan.cluster.nodes, unsupported, plan.storm.kinds)
@@ -111,11 +97,38 @@ def check_supported(plan: Plan, unsupported: Mapping[str, str]) -> None:
         raise UserError("; ".join(f"--faults {kind}: {impossible[kind]}" for kind in plan.storm.kinds))
 
 
+def _must_not_need_virtual_time(plan: Plan) -> None:
+    for index, fault in enumerate(plan.faults):
+        if fault.while_forming:
+            raise UserError(f"faults[{index}]: while_forming needs virtual time; use torture simulate --system")
+        if fault.episode:
+            raise UserError(f"faults[{index}]: an episode needs virtual time; use torture simulate --system")
+        has_agents = kind_for(plan).has_inner_agents(plan.cluster) and not plan.client_links_faulty
+        is_between_agents = has_agents and may_mean_agents(fault) and KINDS[fault.kind].device == "link"
+        if fault.params.get("way") == WITHIN or is_between_agents:
+            raise UserError(f"faults[{index}]: {WITHIN_NEEDS_VIRTUAL_TIME}")
+        for event in (event_of(fault.trigger), event_of(fault.until)):
+            is_written_step = bool(split_anchor(event)[1]) and not fault.scenario
+            is_call = event.startswith(BEFORE) or operation_of(event) == "allocate" or is_request(event)
+            if event.startswith(CODE) or is_call or is_written_step:
+                raise UserError(
+                    f"faults[{index}]: only virtual time can wait for {event}; use torture simulate --system"
+                )
+
+
+def distinct_faults(plan: Plan, *fields: str) -> list[tuple[int, Fault]]:
+    """Of the faults that agree in these fields, the first with its index. A generated plan has hundreds that do."""
+    firsts: dict[object, tuple[int, Fault]] = {}
+    for key, numbered in zip(map(attrgetter(*fields), plan.faults), enumerate(plan.faults), strict=True):
+        firsts.setdefault(key, numbered)
+    return list(firsts.values())
+
+
 def check_targets(plan: Plan, system: System, cluster: Cluster) -> None:
     """Raises UserError if a fault names a process or a role that the system does not have."""
-    for index, fault in enumerate(plan.faults):
+    roles = list(dict.fromkeys(node.role for node in cluster.nodes if node.role))
+    for index, fault in distinct_faults(plan, "target", "trigger", "until", "process"):
         role = fault.target.removeprefix("role:")
-        roles = list(dict.fromkeys(node.role for node in cluster.nodes if node.role))
         if fault.target.startswith("role:") and role not in (roles or ROLES):
             raise UserError(f"faults[{index}].target: {_unknown('role', role, roles)}")
         for field, text in (("trigger", fault.trigger), ("until", fault.until)):

@@ -13,6 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.errors import UserError
+from harness.host.run_cache import caching_for_run
 from harness.runs.opened_files import planned_cluster
 from harness.system_kind import kind_declared_by, kind_for
 from harness.systems.launching.container import image_digests
@@ -221,14 +222,19 @@ def _with_varied_size(base: Plan, seed: int) -> Plan:
     return replace(base, cluster=replace(base.cluster, nodes=sizes[turn % len(sizes)]))
 
 
-def plan_for(asked: PlanOptions) -> Plan:
-    """Generate the complete plan. Raises UserError if the system cannot be used, or no such plan can be made."""
+@caching_for_run()
+def plan_for(asked: PlanOptions, *, validates_episodes: bool = True) -> Plan:
+    """Generate the complete plan. Raises UserError if the system cannot be used, or no such plan can be made.
+
+    Validating the episodes costs as much as generating them, and the run validates the whole plan anyway.
+    """
     base = base_plan(asked)
     seed = asked.seed if asked.seed is not None else int(time.time()) % 1_000_000
     base = _with_settings(replace(base, seed=seed))
     base = replace(base, workload=replace(base.workload, examples=_examples(base, seed)))
     plan = kind_for(base).with_faults(base, asked) or _with_strategy(base, asked)
-    validate(plan)
+    checked_faults = tuple(fault for fault in plan.faults if validates_episodes or not fault.episode)
+    validate(replace(plan, faults=checked_faults))
     return plan
 
 

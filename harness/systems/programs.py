@@ -11,7 +11,8 @@ SERVER_FOLDERS = ("/usr/local/sbin", "/usr/sbin", "/sbin")
 
 def search_path() -> str:
     """The PATH of a node. Relative entries are made absolute, because a node runs in its own folder."""
-    folders = [os.path.abspath(folder) for folder in os.get_exec_path()]  # noqa: PTH100 (do not resolve symlinks)
+    entries = os.environ.get("PATH", os.defpath).split(os.pathsep)
+    folders = map(os.path.abspath, entries)  # without resolving symlinks
     return os.pathsep.join(dict.fromkeys([*folders, *SERVER_FOLDERS]))
 
 

@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
+from functools import lru_cache
 from pathlib import Path
 
 import msgspec
@@ -126,11 +127,17 @@ def _project_files(used: SystemUsed, code: PlanCode) -> Iterator[Path]:
     for mount in _mounts(system) if system else ():
         yield mount
         yield from likely_secret_files(mount)
-    strings = [*used.arguments, *code.strings, *code.pickled_strings]
-    names = dict.fromkeys(name for string in strings for name in (string, *re.split(r"[\s=:,]", string)))
+    strings = (*used.arguments, *code.strings, *code.pickled_strings)
     for folder in folders:
-        paths = (os.path.join(folder, os.path.expanduser(name)) for name in names if "\0" not in name)  # noqa: PTH111, PTH118
+        paths = _paths_named(strings, str(folder), os.environ.get("HOME"))
         yield from map(Path, filter(os.path.isfile, paths))
+
+
+@lru_cache(maxsize=16)
+def _paths_named(strings: tuple[str, ...], folder: str, home: str | None) -> list[str]:
+    """All that the strings or their words may name. ``home`` is only a key of the cache."""
+    names = dict.fromkeys(name for string in strings for name in (string, *re.split(r"[\s=:,]", string)))
+    return [os.path.join(folder, os.path.expanduser(name)) for name in names if "\0" not in name]  # noqa: PTH111, PTH118
 
 
 def _own_system(used: SystemUsed) -> System | None:
@@ -222,7 +229,7 @@ def variables_used(plan: Plan) -> Usage:
 def _variables_used(used: SystemUsed, code: PlanCode) -> Usage:
     total = Usage.empty()
     system = _own_system(used)
-    names = set(re.findall(r"\w+", " ".join(code.all_strings())))
+    names = set(_words_in(" ".join(code.all_strings())))
     folders = code.folders
     if system:
         names.update(PLACEHOLDER.findall(" ".join(used.arguments)))
@@ -240,6 +247,11 @@ def _variables_used(used: SystemUsed, code: PlanCode) -> Usage:
         total.raw_files.update(usage.raw_files)
         total.compose_files.update(usage.compose_files)
     return total
+
+
+@lru_cache(maxsize=4)
+def _words_in(text: str) -> frozenset[str]:
+    return frozenset(re.findall(r"\w+", text))
 
 
 def _dot_env(folder: Path) -> dict[str, str]:
