@@ -55,7 +55,7 @@ class LearnedValues[Instance: Hashable, Evidence]:
         first = self.first.get(instance)
         if first is None:
             first = self.first[instance] = Learned(learner, value, evidence)
-        if first.learner != learner:
+        elif first.learner != learner:
             self.compared.add(instance)
         if first.value != value and instance not in self.conflicts:
             self.conflicts[instance] = Learned(learner, value, evidence)
@@ -63,7 +63,10 @@ class LearnedValues[Instance: Hashable, Evidence]:
             self.sides[instance] = [Side(first.value, agreeing)]
         if instance in self.conflicts:
             _join_side(self.sides[instance], learner, value)
-        self.known.setdefault(learner, set()).add(instance)
+        if learner in self.known:
+            self.known[learner].add(instance)
+        else:
+            self.known[learner] = {instance}
 
     def violations(
         self,

@@ -14,7 +14,7 @@ from harness.programs.checks.facts import FINISHED_NOTE, node_of
 from harness.record.excuses import Excuse
 from harness.record.line_matches import swallows_another
 from harness.record.log_lines import LogLine, Logs, Printed
-from harness.record.printed_text import captured
+from harness.record.printed_text import captures_nothing
 from harness.record.rows import FaultEvent
 from harness.text.abridging import shortened
 from nemesis.faults import Trait, has_trait
@@ -113,7 +113,7 @@ def why_misread(logs: Logs, label: str, steps: list[Printed], pattern: re.Patter
 def why_empty(label: str, steps: list[Printed], names: list[str], *, may_be_empty: bool) -> str:
     """Why these groups, which make one field, do not capture it. ``may_be_empty``: in some lines, but not in all."""
     whole = [step for step in steps if not step.open_group]
-    empty = [step for step in whole if names and not captured(step.match, names)]
+    empty = [step for step in whole if names and captures_nothing(step.match, names)]
     if may_be_empty and len(empty) < len(whole):
         empty = [step for step in empty if stops_short(step.match, names)]
     if not empty:

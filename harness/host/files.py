@@ -5,6 +5,7 @@ import os
 import re
 import tempfile
 from collections.abc import Collection
+from functools import lru_cache
 from pathlib import Path
 
 lazy import psutil
@@ -17,6 +18,14 @@ _NETWORK_FILE_SYSTEM = re.compile(
 )
 _UNFINISHED_WRITE = re.compile(r".+\.\d+\.tmp")
 _SHARED = ("/tmp", "/var/tmp", "/home", "/opt", "/srv", "/mnt", "/usr/local", "/usr/src")
+
+
+def names_in(directory: Path | str) -> list[str]:
+    """Sorted, and empty if the directory cannot be listed. It is several times faster than ``Path.glob``."""
+    try:
+        return sorted(os.listdir(directory))  # noqa: PTH208
+    except OSError:
+        return []
 
 
 def write_atomically(path: Path, data: bytes, *, sync: bool = False) -> None:
@@ -33,8 +42,9 @@ def write_atomically(path: Path, data: bytes, *, sync: bool = False) -> None:
         scratch.replace(path)
         if sync:
             sync_path(path.parent)
-    finally:
+    except BaseException:
         scratch.unlink(missing_ok=True)
+        raise
 
 
 def remove_unfinished_writes(directory: Path) -> None:
@@ -92,8 +102,12 @@ def is_disk_full(directory: Path) -> bool:
 
 def is_shared_directory(directory: Path) -> bool:
     """Whether it holds unrelated things, as a home directory, /tmp and /usr/local do."""
-    shared = [Path(os.path.expanduser("~")), Path(tempfile.gettempdir()), *map(Path, _SHARED)]  # noqa: PTH111
-    return any(other.is_relative_to(directory) for other in shared)
+    return directory in _with_parents(os.path.expanduser("~"), tempfile.gettempdir(), *_SHARED)  # noqa: PTH111
+
+
+@lru_cache(maxsize=4)
+def _with_parents(*directories: str) -> frozenset[Path]:
+    return frozenset(one for path in map(Path, directories) for one in (path, *path.parents))
 
 
 def cache_directory(name: str) -> Path:

@@ -28,3 +28,16 @@ def cached_for_run[Result](key: Hashable, compute: Callable[[], Result]) -> Resu
         results[key] = compute()
     result: Result = results[key]
     return result
+
+
+def mapped_for_run[Item, Result](key: Hashable, convert: Callable[[Item], Result], items: list[Item]) -> list[Result]:
+    """Convert each item of a list that grows. If it begins with the last list of this key, only the rest is converted."""
+    known_items: list[Item] = cached_for_run((mapped_for_run, "items", key), list)
+    results: list[Result] = cached_for_run((mapped_for_run, "results", key), list)
+    if items[: len(known_items)] != known_items:
+        known_items.clear()
+        results.clear()
+    new_items = items[len(known_items) :]
+    results += list(map(convert, new_items))
+    known_items += new_items
+    return results.copy()

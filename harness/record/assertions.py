@@ -13,6 +13,8 @@ from typing import Any
 
 import msgspec
 
+from harness.host.files import names_in
+
 FOLDER = "assertions"
 VARIABLE = "ANTITHESIS_SDK_LOCAL_OUTPUT"
 KEY = "antithesis_assert"
@@ -66,8 +68,10 @@ def move_aside(path: Path) -> None:
 def truncated(directory: Path) -> list[str]:
     """The names of the shared files that have lost lines."""
     names = []
-    for last_part in (directory / FOLDER).glob(f"*.jsonl.{PARTS_MAX}"):
-        path = last_part.with_suffix("")
+    for last_part in names_in(f"{directory}/{FOLDER}"):
+        if not last_part.endswith(f".jsonl.{PARTS_MAX}"):
+            continue
+        path = (directory / FOLDER / last_part).with_suffix("")
         is_shared = not part(path, PARTS_MAX + 1).exists()  # ``move_aside`` itself has no limit
         is_intact = path.exists() and path.read_bytes().startswith(SHARED)
         if is_shared and not is_intact:
@@ -82,8 +86,8 @@ def parse(line: str | bytes) -> Assertion | None:
 
 def recorded_lines(directory: Path) -> Iterator[tuple[str, int, bytes]]:
     """(name, incarnation, line) of every line. A last line that a kill cut off has no newline."""
-    for path in sorted((directory / FOLDER).glob("*.jsonl*")):
-        name, _, incarnation = path.name.rpartition(".jsonl")[0].rpartition(".")
+    for file_name in names_in(f"{directory}/{FOLDER}"):
+        name, _, incarnation = file_name.rpartition(".jsonl")[0].rpartition(".")
         if incarnation.isdecimal():
-            with path.open("rb") as file:
+            with (directory / FOLDER / file_name).open("rb") as file:
                 yield from ((name, int(incarnation), line) for line in file if line.strip())

@@ -28,7 +28,12 @@ class Conditions:
     _neighbours_of: dict[str, list[str]] = field(default_factory=dict)
 
     def having(self, effect: Effect) -> frozenset[str]:
-        return frozenset(obstacle.node for obstacle in self.obstacles if obstacle.effect == effect)
+        return self._nodes_by_effect.get(effect, frozenset())
+
+    @cached_property
+    def _nodes_by_effect(self) -> dict[Effect, frozenset[str]]:
+        effects = {obstacle.effect for obstacle in self.obstacles}
+        return {effect: frozenset([one.node for one in self.obstacles if one.effect == effect]) for effect in effects}
 
     @property
     def has_faults(self) -> bool:

@@ -64,13 +64,18 @@ def read_authors(log: Path, lines: int) -> list[int]:
 
 
 class Authors:
-    """The record of one log, as it is now."""
+    """The record of one log, as it is now. It parses only the rows that an ``earlier`` reading has not."""
 
-    def __init__(self, log: Path) -> None:
-        path = _file_for(log)
-        self._positions = array("q", [0])
-        self._pids = array("q", [UNKNOWN])
-        for row in _ROW.finditer(path.read_bytes() if path.is_file() else b""):
+    def __init__(self, log: Path, earlier: Authors | None = None) -> None:
+        self._path: Path = earlier._path if earlier else _file_for(log)
+        self._data: bytes = self._path.read_bytes() if self._path.is_file() else b""
+        self._positions: array[int] = array("q", [0])
+        self._pids: array[int] = array("q", [UNKNOWN])
+        start = 0
+        if earlier and self._data.startswith(earlier._data):
+            self._positions, self._pids = earlier._positions[:], earlier._pids[:]
+            start = earlier._data.rfind(b"\n") + 1
+        for row in _ROW.finditer(self._data, start):
             position = int(row[1])
             while self._positions and self._positions[-1] >= position:
                 self._positions.pop()

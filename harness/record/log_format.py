@@ -25,7 +25,7 @@ _INVISIBLE = "\r\0\ufeff"
 
 def needs_trimming(text: str) -> bool:
     """Whether ``trimmed`` may change a line of this text."""
-    return any(mark in text for mark in (*_INVISIBLE, NO_NEWLINE))
+    return any(map(text.__contains__, (*_INVISIBLE, NO_NEWLINE)))
 
 
 def trimmed(text: str) -> str:

@@ -11,7 +11,7 @@ from bisect import bisect_right
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
-from functools import cached_property, partial
+from functools import cached_property, lru_cache, partial
 from heapq import nlargest
 from itertools import accumulate, chain, islice, starmap
 from math import inf
@@ -21,6 +21,7 @@ from typing import overload
 
 import msgspec
 
+from harness.host.files import names_in
 from harness.record.line_authors import UNKNOWN
 from harness.record.line_matches import is_near_miss, keywords_of, matches_from
 from harness.record.log_format import ABRIDGED, LOAD_BEGINS, NO_NEWLINE, STAMP, needs_trimming, trimmed
@@ -34,6 +35,7 @@ from harness.text.ansi import without_ansi
 
 _FILE_NAME = re.compile(r"(?P<source>.+)\.(?P<incarnation>\d+)\.log")
 _TIME = attrgetter("time_ns")
+_TIME_OF_LINE = attrgetter("line.time_ns")
 _CLOCK_TICKS_NS = 20_000_000
 """Two ticks of the coarse clock from which the kernel takes the times of files."""
 _Version = tuple[int, int, int]
@@ -74,17 +76,13 @@ class Printed(msgspec.Struct, frozen=True, gc=False):
     """In a cut line: the name of the group that may be incomplete."""
 
 
-class _Found:
+class _Found(msgspec.Struct):
     """What one pattern finds in one part."""
 
-    def __init__(self, pattern: re.Pattern[str]) -> None:
-        self._pattern = pattern
-        self.hits: list[_Hit] = []
-        self.near_miss: LogLine | None = None
-
-    @cached_property
-    def steps(self) -> list[Printed]:
-        return steps_in(self._pattern, self.hits) if self.hits else []
+    hits: list[_Hit] = []
+    near_miss: LogLine | None = None
+    steps: list[Printed] | None = None
+    """Made from the hits when they are first needed."""
 
 
 class _EachRow[Item](Sequence[Item]):
@@ -142,15 +140,16 @@ class LogFile:
         self._offset_ns = offset_ns
         self._line = partial(_line, self.node, self.process, incarnation, offset_ns)
         self._found: dict[LogPart, dict[re.Pattern[str], _Found]] = {part: {} for part in parts}
+        self._steps: dict[re.Pattern[str], list[Printed]] = {}
 
-    def continuing(self, earlier: LogFile) -> LogFile:
-        """The file, with all that ``earlier`` has found in the parts that they share."""
-        if self._offset_ns != earlier._offset_ns:
+    def continued(self, parts: list[LogPart], offset_ns: int) -> LogFile:
+        """A later reading of the file. It keeps all that has been found in the parts that they share."""
+        if offset_ns == self._offset_ns and parts == self.parts:
             return self
-        if self.parts == earlier.parts:
-            return earlier
-        self._found = {part: earlier._found.get(part, {}) for part in self.parts}
-        return self
+        later = LogFile(parts, self.source, self.incarnation, offset_ns)
+        if offset_ns == self._offset_ns:
+            later._found = {part: self._found.get(part, {}) for part in parts}
+        return later
 
     @cached_property
     def lines(self) -> Sequence[LogLine]:
@@ -212,9 +211,17 @@ class LogFile:
         """The complete lines in which the pattern occurs. The pattern may match the line's trailing newline."""
         return chain.from_iterable(found.hits for found in self._found_by(pattern))
 
-    def steps(self, pattern: re.Pattern[str]) -> Iterator[Printed]:
+    def steps(self, pattern: re.Pattern[str]) -> Sequence[Printed]:
         """Like ``search``, but a line appears once for each of its matches."""
-        return chain.from_iterable(found.steps for found in self._found_by(pattern))
+        steps = self._steps.get(pattern)
+        if steps is None:
+            steps = []
+            for found in self._found_by(pattern):
+                if found.steps is None:
+                    found.steps = steps_in(pattern, found.hits)
+                steps += found.steps
+            self._steps[pattern] = steps
+        return steps
 
     def near_miss(self, pattern: re.Pattern[str]) -> LogLine | None:
         """The first line in which spaces or NUL bytes keep the pattern from a match."""
@@ -222,13 +229,14 @@ class LogFile:
 
     def _found_by(self, pattern: re.Pattern[str]) -> Iterator[_Found]:
         for part, by_pattern in self._found.items():
-            if pattern not in by_pattern:
-                by_pattern[pattern] = self._search(pattern, part)
-            yield by_pattern[pattern]
+            found = by_pattern.get(pattern)
+            if found is None:
+                found = by_pattern[pattern] = self._search(pattern, part)
+            yield found
 
     def _search(self, pattern: re.Pattern[str], part: LogPart) -> _Found:
         """One pass finds the matches and the first near miss."""
-        found = _Found(pattern)
+        found = _Found()
         whole_text = part.text()
         exact, tolerant = ("", "") if needs_trimming(whole_text) else keywords_of(pattern)
         if exact not in whole_text and tolerant not in whole_text:
@@ -247,13 +255,13 @@ class LogFile:
         return found
 
     @cached_property
-    def _cut_rows(self) -> list[Row]:
+    def cut_rows(self) -> list[Row]:
         rows = (row for part in self.parts if part.outline.may_have_cut_lines for row in part.rows())
         return [(stamp, text, pid) for stamp, text, pid in rows if text[-1:] != "\n" and ABRIDGED not in text]
 
     def search_cut(self, pattern: re.Pattern[str]) -> Iterator[tuple[LogLine, re.Match[str]]]:
         """Like ``search``, for the lines without a newline. They are searched as if they had one."""
-        for stamp, text, pid in self._cut_rows:
+        for stamp, text, pid in self.cut_rows:
             if match := first_match(pattern, searchable(without_unfinished_end(text) + "\n")):
                 yield self._line(stamp, text, pid), match
 
@@ -289,20 +297,26 @@ class _Reader:
 
     def __init__(self) -> None:
         self._parsed = ParsedRows()
-        self._files: dict[Path, LogFile] = {}
-        self._versions: dict[Path, _Version | None] = {}
+        self._readings: dict[Path, tuple[_Version | None, LogFile]] = {}
 
     def read(self, path: Path, source: str, incarnation: int, offset_ns: int) -> LogFile:
-        earlier = self._files.get(path)
         version = _version_of(path)
-        if earlier and version and version == self._versions[path]:
-            parts = earlier.parts
+        if path in self._readings:
+            earlier_version, earlier = self._readings[path]
+            is_unchanged = version is not None and version == earlier_version
+            parts = earlier.parts if is_unchanged else read_parts(path, earlier.parts, self._parsed)
+            file = earlier.continued(parts, offset_ns)
         else:
-            parts = read_parts(path, earlier.parts if earlier else (), self._parsed)
-        self._versions[path] = version
-        file = LogFile(parts, source, incarnation, offset_ns)
-        self._files[path] = file.continuing(earlier) if earlier else file
-        return self._files[path]
+            file = LogFile(read_parts(path, (), self._parsed), source, incarnation, offset_ns)
+        self._readings[path] = version, file
+        return file
+
+
+@lru_cache(maxsize=1024)
+def _log_named(folder: str, name: str) -> tuple[str, int, Path] | None:
+    """Its source, its incarnation and its path, if the file is a node's log."""
+    match = _FILE_NAME.fullmatch(name)
+    return (match["source"], int(match["incarnation"]), Path(folder, name)) if match else None
 
 
 _READER: ContextVar[_Reader | None] = ContextVar("log_reader", default=None)
@@ -322,8 +336,8 @@ class Logs:
     """The output of all nodes of a run. ``offset_ns`` is added to every stamp."""
 
     def __init__(self, directory: Path, offset_ns: int = 0) -> None:
-        named = ((path, _FILE_NAME.fullmatch(path.name)) for path in (directory / "logs").glob("*.log"))
-        files = sorted((name["source"], int(name["incarnation"]), path) for path, name in named if name)
+        folder = f"{directory}/logs"
+        files = sorted([file for name in names_in(folder) if (file := _log_named(folder, name))])
         if has_unmasked_logs(directory):
             files = [(source, incarnation, unmasked(path)) for source, incarnation, path in files]
         reader = _READER.get() or _Reader()
@@ -364,11 +378,15 @@ class Logs:
 
     def steps(self, pattern: re.Pattern[str]) -> list[Printed]:
         """Like ``search``, but a line appears once for each of its matches."""
-        return sorted(chain.from_iterable(file.steps(pattern) for file in self.files), key=attrgetter("line.time_ns"))
+        return sorted(chain.from_iterable([file.steps(pattern) for file in self.files]), key=_TIME_OF_LINE)
 
     def cut_steps(self, pattern: re.Pattern[str]) -> list[Printed]:
         """Like ``steps``, for the lines without a newline, which may have been cut short."""
-        return steps_in(pattern, (hit for file in self.files for hit in file.search_cut(pattern)))
+        return steps_in(pattern, (hit for file in self._with_cut_lines for hit in file.search_cut(pattern)))
+
+    @cached_property
+    def _with_cut_lines(self) -> list[LogFile]:
+        return [file for file in self.files if file.cut_rows]
 
     def unreadable(self, pattern: str | re.Pattern[str]) -> int:
         """In how many places ``search`` may have missed a match: overlong lines, and the middles of truncated logs."""

@@ -13,7 +13,9 @@ from io import BufferedReader
 from itertools import chain, repeat
 from math import inf
 from pathlib import Path
-from typing import NamedTuple
+
+import msgspec
+from msgspec.structs import replace
 
 from harness.record.line_authors import Authors
 from harness.record.log_format import (
@@ -49,9 +51,10 @@ class ParsedRows:
         self._bytes = 0
 
     def get(self, place: _Place) -> list[Row] | None:
-        if place in self._rows:
+        rows = self._rows.get(place)
+        if rows is not None:
             self._rows.move_to_end(place)
-        return self._rows.get(place)
+        return rows
 
     def add(self, place: _Place, rows: list[Row]) -> None:
         self._rows[place] = rows
@@ -96,7 +99,7 @@ class _Place:
         return data if self.has(data) else b""
 
 
-class Outline(NamedTuple):
+class Outline(msgspec.Struct, frozen=True, gc=False):
     """What is known of a part without parsing it."""
 
     stamps: int
@@ -139,14 +142,15 @@ class LogPart:
     def __init__(self, place: _Place, data: bytes, before: _Before, authors: Authors, parsed: ParsedRows) -> None:
         self.place = place
         self._first_stamp = before.stamps
-        self._authors = authors
+        self.authors = authors
         self._parsed = parsed
         self._contained: dict[frozenset[str], frozenset[str]] = {}
         self.outline = _outline_of(_text_of(data))
         self.ends_start_up = self.outline.markers > 0 and not before.markers
         if self.ends_start_up:  # its times may be migrated
-            self.outline = self.outline._replace(earliest_s=-inf)
+            self.outline = replace(self.outline, earliest_s=-inf)
         self.line_count = self.outline.stamps - self.outline.markers
+        self.before_next = before.with_part(self)
 
     def text(self) -> str:
         """Decoded, with the stamps and without colours."""
@@ -156,7 +160,7 @@ class LogPart:
         """Those that occur in its text, as that is shown."""
         if substrings not in self._contained:
             text = shown(self.text())
-            self._contained[substrings] = frozenset(substring for substring in substrings if substring in text)
+            self._contained[substrings] = frozenset(filter(text.__contains__, substrings))
         return self._contained[substrings]
 
     def rows(self) -> list[Row]:
@@ -171,7 +175,7 @@ class LogPart:
         if not text:  # it has been thinned away, but positions in the log must stay valid
             return list(repeat((str(self.outline.latest_s), "\n", 0), self.line_count))
         stamped = list(chain.from_iterable(map(_LINE.findall, text.split(f"\n{LEFT_OUT}\n"))))
-        pids = self._authors.of_lines(self._first_stamp, len(stamped))
+        pids = self.authors.of_lines(self._first_stamp, len(stamped))
         rows = [(stamp, line, pid) for (stamp, line), pid in zip(stamped, pids, strict=True)]
         if self.outline.markers:
             rows = self._without_markers(rows)
@@ -184,7 +188,7 @@ class LogPart:
         return migrated_start_up(rows[:load_begins]) + under_load
 
 
-class _Before(NamedTuple):
+class _Before(msgspec.Struct, frozen=True, gc=False):
     """The sums over the earlier parts of a log."""
 
     size: int = 0
@@ -203,14 +207,12 @@ class _Before(NamedTuple):
 def read_parts(path: Path, earlier: Sequence[LogPart], parsed: ParsedRows) -> list[LogPart]:
     """The parts of the log. They begin with those of an ``earlier`` reading, as far as these are unchanged."""
     with path.open("rb") as file:
-        parts = list(_unchanged(file, earlier))
-        before = _Before()
-        for part in parts:
-            before = before.with_part(part)
+        parts = list(earlier if _begins_with(file, earlier) else _unchanged(file, earlier))
+        before = parts[-1].before_next if parts else _Before()
         file.seek(before.size)
         if not file.peek(1):
             return parts
-        authors = Authors(path)
+        authors = Authors(path, parts[-1].authors if parts else None)
         log = None
         while data := _read_lines(file, PART_BYTES):
             if log is None and before.size + len(data) > PART_BYTES:
@@ -221,11 +223,20 @@ def read_parts(path: Path, earlier: Sequence[LogPart], parsed: ParsedRows) -> li
                 parts, before = [], _Before()
                 part = LogPart(_Place(data, 0, log), data, before, authors, parsed)
             parts.append(part)
-            before = before.with_part(part)
+            before = part.before_next
     return parts
 
 
+def _begins_with(file: BufferedReader, parts: Sequence[LogPart]) -> bool:
+    """Compares the many small parts of a short log at once."""
+    if not parts or parts[-1].place.log is not None:
+        return False
+    kept = b"".join([part.place.read() for part in parts])
+    return _read_lines(file, len(kept)) == kept
+
+
 def _unchanged(file: BufferedReader, parts: Sequence[LogPart]) -> Iterator[LogPart]:
+    file.seek(0)
     for part in parts:
         if not part.place.has(_read_lines(file, part.place.size)):
             return

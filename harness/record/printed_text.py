@@ -65,6 +65,11 @@ def captured(match: re.Match[str], names: list[str]) -> str:
     return text if text.isascii() else shown(text)
 
 
+def captures_nothing(match: re.Match[str], names: list[str]) -> bool:
+    """Whether ``captured`` is empty, which the first group usually rules out."""
+    return not (match[names[0]] or "").strip(PADDING) and not captured(match, names)
+
+
 def captured_numbers(match: re.Match[str], names: list[str]) -> str:
     """Like ``captured``, but a group that is a number has its plain form: ``03`` and ``0x3`` are ``3``."""
     if len(names) == 1:

@@ -24,16 +24,19 @@ An *agent* is a node of the built-in Paxos, and ``<inc>`` its incarnation, which
 import os
 import struct
 import zlib
-from collections.abc import Iterable, Iterator, Sequence
-from functools import reduce
+from collections.abc import Generator, Iterable, Iterator, Sequence
+from functools import cache, lru_cache, reduce
+from io import BytesIO
 from itertools import chain
 from operator import attrgetter
 from pathlib import Path
 from string import ascii_lowercase
-from typing import Any, Literal
+from typing import Any, BinaryIO, Literal
 
 import msgspec
 
+from harness.host.files import names_in
+from harness.host.run_cache import cached_for_run
 from nemesis.backend_interface import UNPLANNED as UNPLANNED
 from nemesis.faults.evidence import BEGUN_AGAIN
 
@@ -227,6 +230,8 @@ def joint_evidence(events: Iterable[FaultEvent]) -> dict[str, Any]:
 
 
 def _joined(first: dict[str, Any], later: dict[str, Any]) -> dict[str, Any]:
+    if first.keys().isdisjoint(later):
+        return first | later
     joint = dict(first)
     for name, value in later.items():
         known = joint.get(name, value)
@@ -241,6 +246,8 @@ def last_tries(events: Iterable[FaultEvent]) -> list[FaultEvent]:
     """Drop the events of attempts that had no effect and were retried by ``nemesis/scheduling/retrying_scheduler.py``."""
     events = list(events)
     restarted_at = {event.fault: position for position, event in enumerate(events) if BEGUN_AGAIN in event.evidence}
+    if not restarted_at:
+        return events
     return [event for position, event in enumerate(events) if position >= restarted_at.get(event.fault, 0)]
 
 
@@ -309,31 +316,67 @@ class RowFile[Row: msgspec.Struct]:
         return chain.from_iterable(self._blocks())
 
     def _blocks(self) -> Iterator[list[Row]]:
-        decode = msgspec.msgpack.Decoder(list[self._row]).decode  # type: ignore[name-defined]
-        for payload in self._payloads():
-            try:
-                rows = decode(payload)
-            except msgspec.ValidationError:
-                if self._row is not AgentEvent:
-                    raise
-                rows = decode(_with_typed_commands(payload))
-            yield rows
-
-    def _payloads(self) -> Iterator[bytes]:
         with self.path.open("rb") as file:
-            rest = self._size
-            is_damaged = False
-            while len(head := file.read(_HEAD.size)) == _HEAD.size:
-                length, crc = _HEAD.unpack(head)
-                if _HEAD.size + length > rest:
-                    break
-                payload = file.read(length)
-                if is_damaged := zlib.crc32(payload) != crc:
-                    break
-                yield payload
-                rest -= _HEAD.size + length
-        if rest:
-            self.torn = TornTail(str(self.path), self._size - rest, rest, is_damaged)
+            self.torn = yield from _blocks_in(file, self._size, self._row, self.path)
+
+
+def _blocks_in[Row: msgspec.Struct](
+    file: BinaryIO, size: int, row: type[Row], path: Path
+) -> Generator[list[Row], None, TornTail | None]:
+    """The blocks from the file's position up to this size. Returns the torn tail."""
+    decode = _decoder_of(row).decode
+    rest = size - file.tell()
+    is_damaged = False
+    while len(head := file.read(_HEAD.size)) == _HEAD.size:
+        length, crc = _HEAD.unpack(head)
+        if _HEAD.size + length > rest:
+            break
+        payload = file.read(length)
+        if is_damaged := zlib.crc32(payload) != crc:
+            break
+        try:
+            rows = decode(payload)
+        except msgspec.ValidationError:
+            if row is not AgentEvent:
+                raise
+            rows = decode(_with_typed_commands(payload))
+        yield rows
+        rest -= _HEAD.size + length
+    return TornTail(str(path), size - rest, rest, is_damaged) if rest else None
+
+
+@cache
+def _decoder_of(row: Any) -> msgspec.msgpack.Decoder[Any]:
+    return msgspec.msgpack.Decoder(list[row])
+
+
+class _GrowingFile[Row: msgspec.Struct]:
+    """Keeps the bytes and the rows of a file, so that a later reading decodes only what has been appended."""
+
+    def __init__(self, path: Path, row: type[Row]) -> None:
+        self._path = path
+        self._row = row
+        self._decoded = b""
+        self._rows: list[Row] = []
+        self._torn: TornTail | None = None
+
+    def read(self) -> tuple[list[Row], TornTail | None]:
+        data = self._path.read_bytes()
+        if not data.startswith(self._decoded):
+            self._decoded, self._rows = b"", []
+        self._rows = [*self._rows, *chain.from_iterable(self._new_blocks(data))]
+        self._decoded = data[: self._torn.offset] if self._torn else data
+        return self._rows.copy(), self._torn
+
+    def _new_blocks(self, data: bytes) -> Iterator[list[Row]]:
+        file = BytesIO(data)
+        file.seek(len(self._decoded))
+        self._torn = yield from _blocks_in(file, len(data), self._row, self._path)
+
+
+def read_growing_rows[Row: msgspec.Struct](path: Path, row: type[Row]) -> tuple[list[Row], TornTail | None]:
+    """Like ``read_rows``, for a small file that a run reads again and again. The readings share their rows."""
+    return cached_for_run((_GrowingFile, str(path), row), lambda: _GrowingFile(path, row)).read()
 
 
 def read_rows[Row: msgspec.Struct](path: Path, row: type[Row]) -> tuple[list[Row], TornTail | None]:
@@ -398,7 +441,8 @@ class RecordedRun:
                 self.torn.append(file.torn)
 
     def files(self, folder: str) -> list[Path]:
-        return sorted((self.directory / folder).glob("*.rows"))
+        names = names_in(f"{self.directory}/{folder}")
+        return [_path_in(self.directory, folder, name) for name in names if name.endswith(".rows")]
 
     def history(self) -> list[Operation]:
         """All client events, ordered by time (writer order among equal times)."""
@@ -406,7 +450,17 @@ class RecordedRun:
 
     def faults(self) -> list[FaultEvent]:
         """The events of all faults, ordered by time, without the attempts that had no effect."""
-        return last_tries(_by_time(self._read("faults", FaultEvent)))
+        events: list[FaultEvent] = []
+        for path in self.files("faults"):
+            rows, torn = read_growing_rows(path, FaultEvent)
+            events += rows
+            if torn is not None:
+                self.torn.append(torn)
+        return last_tries(_by_time(events))
+
+
+_path_in = lru_cache(maxsize=16)(Path)
+"""A new ``Path`` costs more than reading a small file."""
 
 
 def _by_time[Timed: (Operation, FaultEvent)](rows: Iterable[Timed]) -> list[Timed]:

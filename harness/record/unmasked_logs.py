@@ -4,6 +4,7 @@ When masking first changes a line of a log, the log gets an unmasked copy in a p
 directory has only a link to that, which goes when the run ends.
 """
 
+import os
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -44,7 +45,7 @@ def private_directories(directory: Path) -> list[Path]:
 
 
 def has_unmasked_logs(directory: Path) -> bool:
-    return (directory / LINK / "logs").is_dir()
+    return os.path.isdir(f"{directory}/{LINK}/logs")  # noqa: PTH112 (each look at a running record asks)
 
 
 def _copy_of(log: Path) -> Path:

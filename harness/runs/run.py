@@ -36,11 +36,12 @@ from harness.backends.entry import BackendEntry
 from harness.backends.memory import memory_directory
 from harness.backends.probe.abilities import require_linux
 from harness.backends.registry import BACKENDS, EITHER, IN_PROCESS, TRACER, find_backend, why_not_in_process
+from harness.checkers.case import Case
 from harness.errors import Disturbed, HarnessFault, UserError, writing_to
 from harness.record.outage_causes import HOST_STALLS
 from harness.record.redaction.masking import Mask
 from harness.record.results import Results
-from harness.record.rows import FaultEvent, RowWriter
+from harness.record.rows import FaultEvent, RecordedRun, RowWriter
 from harness.record.store import environment, link_latest, new_run_directory, write_environment, write_plan
 from harness.runs import early_end
 from harness.runs.disturbances import NO_SPACE, Disturbances, blames_full_disk
@@ -175,7 +176,8 @@ def record_run(
     validate(plan)
     entry = find_backend(plan, backend)
     kind_for(plan).procedure().validate(plan)
-    why_tracer = why_not_in_process(plan) if backend in (IN_PROCESS, EITHER) else ""
+    is_known_to_fit = backend == EITHER and entry.name == IN_PROCESS
+    why_tracer = why_not_in_process(plan) if backend in (IN_PROCESS, EITHER) and not is_known_to_fit else ""
     if why_tracer:
         must_allow_tracer(backend, why_tracer)
     check_supported(plan, entry.unsupported_kinds())
@@ -339,6 +341,8 @@ class Run:
         self._is_over = False
         """Whether the backend can do no more, so that the remaining phases are skipped."""
         self._fault_rows = faults
+        self._case: Case | None = None
+        self._case_ns = 0
         self._progress = progress
         self._next_progress_ns = 0
         self._totals: dict[str, int] = {}
@@ -523,6 +527,7 @@ class Run:
         """Replace the stored plan with what really ran, if that differs."""
         if executed is not self.plan:
             self.plan = executed
+            self._case = None
             write_plan(self.directory, executed)
 
     def _heal(self) -> None:
@@ -689,12 +694,21 @@ class Run:
 
     # -- record -------------------------------------------------------------------------------------------------------
 
+    def case(self) -> Case:
+        """The record so far. In virtual time, all who look at it in one moment share the work of reading it."""
+        now_ns = self.backend.record_ns()
+        if self._case is None or self._case_ns != now_ns or not self.is_deterministic:
+            self._case = Case(RecordedRun(self.directory), self.plan)
+            self._case_ns = now_ns
+        return self._case
+
     def record(self, edge: Edge, fault: int, kind: str, targets: tuple[str, ...], evidence: Evidence) -> None:
         """Record a fault event.
 
         ``fault`` is the fault's index in the plan, or ``UNPLANNED`` for an event of the harness itself.
         """
         row = FaultEvent(self.backend.record_ns(), edge, fault, kind, targets, evidence)
+        self._case = None
         self._fault_rows.write([self.supervisor.observe(row) if self.supervisor else row])
         if edge != "note":
             self.watchdog.beat()

@@ -111,6 +111,8 @@ def _cause_at(time_ns: int, timeline: ConditionsOverTime, witness: Witness) -> C
     stalled = now.having("stalled long" if cause in _WAITS_ANYWAY else "stalled")
     # A pause or a stutter stretches a system call too, and is no fault of the host.
     stalled -= now.having("down") | now.having("throttled")
+    if not stalled:
+        return cause
     is_held_up = (
         _WHOLE_CLUSTER in stalled or witness.leader_at(time_ns) in stalled or not now.can_serve(without=stalled)
     )

@@ -19,6 +19,7 @@ import msgspec
 
 from harness.checkers.case import Case, conclude
 from harness.checkers.recording import Recording
+from harness.host.files import names_in
 from harness.programs.checks.disk_faults import DISK_ERROR, io_errors, met_io_error
 from harness.record.assertions import FOLDER, KEY, PARTS_MAX, Assertion, parse, recorded_lines, truncated
 from harness.record.excuses import Excuse, notable
@@ -147,10 +148,12 @@ class _Reader:
                     yield _Event(assertion, line.source, line.incarnation, line)
 
     def _in_client_logs(self) -> Iterator[_Event]:
-        for path in sorted((self._directory / "logs").glob("clients-*.log")):
-            for text in path.read_bytes().splitlines():
+        for name in names_in(f"{self._directory}/logs"):
+            if not name.startswith("clients-") or not name.endswith(".log"):
+                continue
+            for text in (self._directory / "logs" / name).read_bytes().splitlines():
                 if assertion := _parse_logged(text):
-                    yield _Event(assertion, path.stem)
+                    yield _Event(assertion, name.removesuffix(".log"))
 
 
 def _parse_logged(line: bytes) -> Assertion | None:

@@ -4,6 +4,7 @@ A node can restart and fail again within a millisecond, so the time alone does n
 """
 
 from harness.checkers.case import Case
+from harness.host.run_cache import cached_for_run
 from harness.programs.checks.runtime_errors import has_low_level
 from harness.text.ansi import without_ansi
 from harness.text.masking import masked
@@ -29,5 +30,6 @@ def without_routine(case: Case, process: str, lines: list[str]) -> list[str]:
     """Leave out what cannot be why it stopped: lines of a low level, and those that it printed before any fault."""
     first_fault_ns = min((row.time_ns for row in case.faults if row.edge == "begin"), default=0) - case.started_ns
     calm = case.logs.last(_ROUTINE_LINES, {process}, -case.started_ns, first_fault_ns - _RECORDING_DELAY_NS)
-    routine = {masked(line.text) for line in calm}
+    texts = frozenset([line.text for line in calm])
+    routine = cached_for_run((without_routine, texts), lambda: set(map(masked, texts)))
     return [line for line in lines if not has_low_level(line) and masked(line) not in routine]

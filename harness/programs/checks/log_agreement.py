@@ -347,7 +347,7 @@ def _decreases(
     """
     last: dict[tuple[str, int, str], _Reading] = {}
     for claim in matches:
-        line, key, value, _ = claim
+        line, key, value = claim.line, claim.key, claim.value
         if not value:
             continue
         incarnation = 0 if across_restarts else line.incarnation

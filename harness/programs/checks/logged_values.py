@@ -3,10 +3,12 @@
 import re
 from collections.abc import Iterable
 from operator import attrgetter
-from typing import NamedTuple
+
+import msgspec
 
 from harness.checkers.agreement import LearnedValues
 from harness.checkers.printed_steps import is_confirmed, must_differ
+from harness.host.run_cache import mapped_for_run
 from harness.record.log_lines import LogLine, Logs, Printed
 from harness.record.printed_text import captured, captured_numbers
 from harness.systems.loading.declared import groups
@@ -16,7 +18,7 @@ AGENT = "agent"
 LoggedValues = LearnedValues[str, LogLine]
 
 
-class Claim(NamedTuple):
+class Claim(msgspec.Struct, frozen=True, gc=False):
     """A log line that matches a pattern, with the text of the pattern's groups."""
 
     line: LogLine
@@ -40,14 +42,19 @@ def claims_of(steps: list[Printed], pattern: re.Pattern[str]) -> list[Claim]:
     keys = groups(pattern, "key")
     values = groups(pattern, "value")
     agents = [AGENT] if AGENT in pattern.groupindex else []
-    return [
-        Claim(line, captured_numbers(match, keys), captured(match, values) if values else None, captured(match, agents))
-        for line, match in map(attrgetter("line", "match"), steps)
-    ]
+
+    def claim_of(step: Printed) -> Claim:
+        match = step.match
+        value = captured(match, values) if values else None
+        return Claim(step.line, captured_numbers(match, keys), value, captured(match, agents))
+
+    return mapped_for_run((Claim, pattern), claim_of, steps)
 
 
 def without_uncertain(steps: list[Printed], found: list[Claim], *, must_agree: bool) -> tuple[list[Claim], list[Claim]]:
     """The claims that can be checked, and those of cut lines that cannot. ``found`` has one for each step."""
+    if not any(map(attrgetter("open_group"), steps)):
+        return found, []
     kept: list[Claim] = []
     uncertain: list[Claim] = []
     for step, claim in zip(steps, found, strict=True):

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from harness.failures.findings import error_classes, python_tracebacks, uncaught_errors
 from harness.failures.findings.uncaught_errors import Uncaught
+from harness.host.run_cache import cached_for_run
 from harness.record.log_lines import LogFile, LogLine
 
 PANIC = "panic"
@@ -90,7 +91,7 @@ _PROGRAMMING_ERROR = re.compile(
 )
 _CAUGHT_ACCIDENT = re.compile(r"(\[signal |#  )?SIG(SEGV|FPE)(: | \(0x)")
 """How Go and the JVM name the signal of which they die. A long dump follows."""
-_SUBSTRINGS = {*uncaught_errors.MARKS, *(signature.substring for signature in SIGNATURES)}
+_SUBSTRINGS = frozenset({*uncaught_errors.MARKS, *(signature.substring for signature in SIGNATURES)})
 _OWN_LINES = 2 * REPORT_LINES
 """The lines of one report are looked for this far from its mark, since other processes print in between."""
 _WITHOUT_REPORTS: WeakSet[LogFile] = WeakSet()
@@ -183,6 +184,10 @@ def _message_in(file: LogFile, index: int) -> list[LogLine]:
 
 def reason(lines: Sequence[str]) -> str:
     """The message that most likely says why a program stopped: the last one that the most reliable pattern matches."""
+    return cached_for_run((reason, *lines), lambda: _find_reason(lines))
+
+
+def _find_reason(lines: Sequence[str]) -> str:
     texts = list(map(python_tracebacks.without_margin, lines))
     tests: list[Callable[[str], object]] = [_shows_bug, *(pattern.search for pattern in _REASONS)]
     for says_why in tests:

@@ -65,6 +65,14 @@ def test_reading_again_gives_the_same_as_reading_once(log, tmp_path):
         assert continued == list(read_all()), seed
 
 
+def test_authors_may_grow_with_the_log(log, tmp_path):
+    with reading_logs_once(), log.open("w") as file:
+        for number in range(5):
+            note_author(log, number, pid=10 + number)
+            print(f"{number:12.6f} learned {number} a", file=file, flush=True)
+            assert [line.pid for line in Logs(tmp_path).lines] == list(range(10, 11 + number))
+
+
 def test_each_line_is_searched_once(log, tmp_path, monkeypatch):
     searched = []
 

@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterator
 from decimal import Decimal
 from itertools import permutations
 
+from harness.host.run_cache import cached_for_run
 from nemesis.triggers.printed_ballots import Ballot, Reading, as_fraction, likeliest_reading, parts_of, textual_ids
 
 __all__ = ["Ballot", "Reading", "readings"]
@@ -19,6 +20,10 @@ _HEXADECIMAL = re.compile(r"(?:0[xX])?[0-9a-fA-F]+")
 
 def readings(texts: Collection[str]) -> list[Reading]:
     """Each gives another order. The likeliest comes first."""
+    return cached_for_run((readings, frozenset(texts)), lambda: _distinct_readings(texts))
+
+
+def _distinct_readings(texts: Collection[str]) -> list[Reading]:
     by_order: dict[tuple[int, ...], Reading] = {}
     for reading in _candidates(texts):
         ranks = {ballot: rank for rank, ballot in enumerate(sorted(set(reading.values())))}

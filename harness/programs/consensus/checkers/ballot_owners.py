@@ -47,12 +47,19 @@ def proposers_of(
 def _signs(step: Step, arrivals: Arrivals) -> dict[str, float]:
     """Node -> how much the messages around the step look like a request from it and the reply."""
     node = step.line.node
-    received = [one for one in arrivals.received(node, step.time_ns, BACKLOG) if one.source != node]
-    if not received:
+    signs: dict[str, float] = {}
+    recent_ns = -math.inf
+    for one in arrivals.received(node, step.time_ns, BACKLOG):
+        if one.arrived_ns < recent_ns:
+            break
+        if one.source == node:
+            continue
+        if not signs:
+            signs[one.source] = LAST_SENDER
+            recent_ns = one.arrived_ns - RECENT_NS
+        signs.setdefault(one.source, 0.0)
+    if not signs:
         return {}
-    last = received[0]
-    signs = {one.source: 0.0 for one in received if one.arrived_ns >= last.arrived_ns - RECENT_NS}
-    signs[last.source] = LAST_SENDER
     addressees = arrivals.next_addressees(node, step.time_ns, step.time_ns + RECENT_NS)
     for addressee in addressees & signs.keys():
         signs[addressee] += 1 / len(addressees)

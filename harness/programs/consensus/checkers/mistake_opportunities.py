@@ -110,7 +110,8 @@ def count_exposures(
     promised = _first_steps(promises, reading)
     voted = _first_steps(votes, reading)
     has_leader = promised.keys() <= {ALL_INSTANCES}
-    anywhere = _first_steps([replace(vote, instance=ALL_INSTANCES) for vote in votes], reading)[ALL_INSTANCES]
+    in_any_instance = [replace(vote, instance=ALL_INSTANCES) for vote in votes] if has_leader else []
+    anywhere = _first_steps(in_any_instance, reading)[ALL_INSTANCES]
     all_votes = _Index(anywhere, observed)
     common_promises = _Index(promised.get(ALL_INSTANCES, {}), observed)
     counts: Counter[str] = Counter()
@@ -118,8 +119,10 @@ def count_exposures(
     for name, own_votes in voted.items():
         own_promises = _Index(promised[name], observed) if name in promised else common_promises
         instance = _Instance(own_promises, own_votes, electorate, observed)
-        found = {*_in_phase_1(instance), *_near_quorums(instance)}
+        found = {*_in_phase_1(instance), *_near_quorums(instance)} if len(own_votes) > 1 else set()
         found.update(_late_requests(instance, all_votes if has_leader else _Index(own_votes, observed)))
+        if not found:
+            continue
         counts.update({one.situation for one in found - counted})
         if has_leader:
             counted |= found
@@ -177,6 +180,8 @@ class _Instance:
     voted: _Steps
     electorate: Electorate
     observed: Observed
+    phases_2: dict[Ballot, Phase2] = field(default_factory=dict)
+    """Those that have been needed so far."""
 
     @property
     def promised(self) -> _Steps:
@@ -355,7 +360,9 @@ def _request_arrivals_ns(instance: _Instance, ballot: Ballot, acceptor: str) -> 
     if requests is None:
         return []
     node = instance.electorate.acceptors[acceptor]
-    phase = _phase_2(instance, ballot)
+    if ballot not in instance.phases_2:
+        instance.phases_2[ballot] = _phase_2(instance, ballot)
+    phase = instance.phases_2[ballot]
     if votes:
         times_ns = requests.arrivals_ns(list(votes.values()), phase, node)
     elif phase.begin_ns > -math.inf:

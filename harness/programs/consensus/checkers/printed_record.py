@@ -5,7 +5,7 @@ from the start of the load.
 """
 
 import re
-from collections import Counter, defaultdict, deque
+from collections import Counter, defaultdict
 from functools import cached_property
 from operator import attrgetter
 from pathlib import Path
@@ -24,13 +24,14 @@ from harness.checkers.printed_steps import (
     printed_steps,
     whole_at_clean_exit,
 )
+from harness.host.run_cache import cached_for_run, mapped_for_run
 from harness.programs.checks.facts import note
 from harness.programs.consensus.checkers.client_values import first_uses, must_be_stored, values_in
 from harness.programs.consensus.checkers.step_order.activity_timelines import ROUNDING_NS
 from harness.programs.consensus.system import NOTE, PATTERNS, Declaration
 from harness.record.log_lines import LogLine, Logs, Printed
 from harness.record.pattern_search import all_matches
-from harness.record.rows import NO_NODE, SUBMISSIONS, Operation, read_rows
+from harness.record.rows import NO_NODE, SUBMISSIONS, Operation, read_growing_rows
 from harness.record.step_fields import FIELDS, field_of, groups_of
 from harness.text.abridging import shortened
 from harness.workloads.write_only import WriteOnly
@@ -40,9 +41,10 @@ REDIRECTED_NOTE = "redirected_output"
 ONLY_INSTANCE = "1"
 MAX_SHOWN_CHARACTERS = 80
 _NOUNS = {"learned": "learner", "promised": "acceptor", "accepted": "acceptor"}
+_AUTHOR = attrgetter("line.node", "line.process", "fields.agent")
 
 
-class Step(msgspec.Struct, frozen=True, gc=False):
+class Step(msgspec.Struct, frozen=True, gc=False, cache_hash=True):
     """A match of one of the patterns. A line may have several. A field is empty if the pattern has no such group."""
 
     line: LogLine
@@ -93,6 +95,8 @@ class ConsensusRecord:
         self._all_steps: dict[str, list[Step]] = {}
         self._certain_steps: dict[str, list[Step]] = {}
         self._items: dict[str, list[str]] = {}
+        if not declared.has_clients:  # the items then depend on nothing that the run adds
+            self._items = cached_for_run((ConsensusRecord.items_of, declared.items, declared.no_op), dict)
 
     def pattern(self, pattern_name: str) -> re.Pattern[str]:
         return re.compile(getattr(self.declared, pattern_name))
@@ -113,7 +117,7 @@ class ConsensusRecord:
         if pattern_name not in self._printed:
             pattern = self.pattern(pattern_name)
             found = printed_steps(self.logs, pattern, self._is_whole) if pattern.pattern else []
-            if self.declared.learner_roles:
+            if self.declared.learner_roles and pattern_name == "learned":
                 found = [one for one in found if self.applies_to(pattern_name, one.line)]
             self._printed[pattern_name] = found
         return self._printed[pattern_name]
@@ -142,18 +146,20 @@ class ConsensusRecord:
 
     def _parsed(self, pattern_name: str) -> list[Step]:
         printed = self.printed(pattern_name)
-        lines = {(one.line.node, one.line.process, one.fields.agent): one.line for one in printed}
-        agents = {(line.source, process, agent) for (_, process, agent), line in lines.items()}
+        examples = dict(zip(map(_AUTHOR, printed), printed, strict=True))
+        sources = {author: one.line.source for author, one in examples.items()}
+        agents = {(source, process, agent) for (_, process, agent), source in sources.items()}
         names = self._names_of(agents, _NOUNS.get(pattern_name, "agent"))
-        name_of = {(node, process, agent): names[line.source, agent] for (node, process, agent), line in lines.items()}
+        name_of = {(node, process, agent): names[source, agent] for (node, process, agent), source in sources.items()}
         only_instance = ONLY_INSTANCE if self.declared.single_decree else ""
-        steps = []
-        for one in printed:
+
+        def step_of(one: Printed) -> Step:
             line, fields = one.line, one.fields
             name = name_of[line.node, line.process, fields.agent]
             open_field = _open_field(one.open_group) if one.open_group else ""
-            steps.append(Step(line, name, only_instance or fields.instance, fields.ballot, fields.value, open_field))
-        return steps
+            return Step(line, name, only_instance or fields.instance, fields.ballot, fields.value, open_field)
+
+        return mapped_for_run((Step, pattern_name, only_instance, *name_of.items()), step_of, printed)
 
     def _is_certain(self, pattern_name: str, step: Step) -> bool:
         """Whether complete lines confirm the open field of a cut line, or contradict it however it would go on."""
@@ -266,24 +272,29 @@ class ConsensusRecord:
         return all(len(values_in(first.evidence.value)) <= 1 for first in self.values.first.values())
 
     def is_no_op(self, value: str) -> bool:
-        return bool(self.declared.no_op and re.fullmatch(self.declared.no_op, value))
+        return self._no_op is not None and self._no_op.fullmatch(value) is not None
+
+    @cached_property
+    def _no_op(self) -> re.Pattern[str] | None:
+        return self.pattern("no_op") if self.declared.no_op else None
 
     @cached_property
     def requests(self) -> list[Request]:
         """In the order of time. If a value is submitted twice, each request needs an instance of its own."""
-        learned_ns: dict[str, deque[int]] = defaultdict(deque)
-        seen: set[tuple[str, str]] = set()
+        learned_ns: dict[str, list[int]] = defaultdict(list)
+        """The latest first."""
+        firsts: dict[tuple[str, str], Step] = {}
         for step in self.decisions:
-            if (step.instance, step.value) not in seen:
-                seen.add((step.instance, step.value))
-                for item in self.items_of(step.value):
-                    learned_ns[item].append(step.time_ns)
+            firsts.setdefault((step.instance, step.value), step)
+        for step in reversed(firsts.values()):
+            for item in self.items_of(step.value):
+                learned_ns[item].append(step.line.time_ns)
         requests = []
         for request in self._submissions():
-            times_ns = learned_ns[request.value]
-            while self.declared.has_clients and times_ns and times_ns[0] < request.time_ns - ROUNDING_NS:
-                times_ns.popleft()  # another word of an entry, such as a request's id
-            requests.append(replace(request, learned_ns=times_ns.popleft() if times_ns else None))
+            times_ns = learned_ns.get(request.value)
+            while times_ns and self.declared.has_clients and times_ns[-1] < request.time_ns - ROUNDING_NS:
+                times_ns.pop()  # another word of an entry, such as a request's id
+            requests.append(replace(request, learned_ns=times_ns.pop()) if times_ns else request)
         is_hidden = self.declared.has_clients and all(request.learned_ns is None for request in requests)
         return [] if is_hidden else requests
 
@@ -300,7 +311,7 @@ class ConsensusRecord:
         if not self.declared.has_load:
             return [Request(step.value, step.time_ns) for step in self.steps("submitted")]
         path = self._directory / SUBMISSIONS
-        rows = read_rows(path, Operation)[0] if path.exists() else []
+        rows = read_growing_rows(path, Operation)[0] if path.exists() else []
         requests: dict[int, Request] = {}
         for row in rows:
             if row.type == "invoke":
@@ -311,7 +322,7 @@ class ConsensusRecord:
                 requests[row.seq] = request
             else:
                 requests[row.seq] = replace(requests[row.seq], error=row.error or "", is_refused=row.type == "fail")
-        return sorted(requests.values(), key=lambda request: request.time_ns)
+        return sorted(requests.values(), key=attrgetter("time_ns"))
 
 
 _RECORDS: WeakKeyDictionary[Case, ConsensusRecord] = WeakKeyDictionary()

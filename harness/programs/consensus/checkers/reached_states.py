@@ -1,6 +1,7 @@
 """Finds the abstract states of the acceptors in one run, and the episode in which it first reached each."""
 
 from bisect import bisect_right
+from operator import itemgetter
 
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording
@@ -14,7 +15,7 @@ from nemesis.triggers.printed_steps import ACCEPTED, LEARNED, PROMISED
 
 def reached_states(case: Case) -> dict[str, int]:
     """A state -> the number of its episode, or 0 before the first. They only steer the search, so every line is trusted."""
-    timed = sorted(_steps(case), key=lambda one: one[0])
+    timed = sorted(_steps(case), key=itemgetter(0))
     starts_ns, episodes = _episode_starts(case)
     positions = states_in(step for _, step in timed)
     return {state: episodes[bisect_right(starts_ns, timed[position][0])] for state, position in positions.items()}

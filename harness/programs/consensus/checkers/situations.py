@@ -196,7 +196,8 @@ def count_ballot_situations(promises: list[Step], votes: list[Step], quorum: int
             by_instance[step.instance].append(step)
     reached: Counter[str] = Counter()
     for instance, own_votes in votes_in.items():
-        reached.update(_in_instance(promises_in[instance], own_votes, reading, quorum))
+        for situation in _in_instance(promises_in[instance], own_votes, reading, quorum):
+            reached[situation] += 1
     return reached
 
 
@@ -220,6 +221,8 @@ def _in_instance(promises: list[Step], votes: list[Step], reading: Reading, quor
 
 def _has_new_ballot_after_restart(steps: list[Step], reading: Reading) -> bool:
     """Whether an acceptor has taken part before its restart, and in another ballot after it."""
+    if len({step.line.incarnation for step in steps}) == 1:
+        return False
     first_incarnation: dict[str, int] = {}
     seen = set()
     for step in sorted(steps, key=attrgetter("time_ns")):

@@ -68,7 +68,12 @@ def descents(promises: list[Step], votes: list[Step], precedes: Precedes) -> lis
     steps = [*((PROMISE, step) for step in promises), *((VOTE, step) for step in votes)]
     steps.sort(key=lambda pair: pair[1].time_ns)
     orders = readings({step.ballot for step in promises + votes})
-    return min((list(_descents(steps, reading, precedes)) for reading in orders), key=len)
+    found = []
+    for reading in orders:
+        found.append(list(_descents(steps, reading, precedes)))
+        if not found[-1]:
+            break
+    return min(found, key=len)
 
 
 def _descents(steps: list[tuple[str, Step]], reading: Reading, precedes: Precedes) -> Iterator[Descent]:
@@ -78,9 +83,10 @@ def _descents(steps: list[tuple[str, Step]], reading: Reading, precedes: Precede
     rising_votes: dict[tuple[str, str], list[tuple[str, Step]]] = defaultdict(list)
     for kind, step in steps:
         ballot = reading[step.ballot]
-        if (kind, step.agent, step.instance, ballot) in seen:
+        identity = (kind, step.agent, step.instance, ballot)
+        if identity in seen:
             continue
-        seen.add((kind, step.agent, step.instance, ballot))
+        seen.add(identity)
         binding = rising_votes if kind == VOTE else rising  # a vote below a promise is left to ``promise/broken``
         for earlier_kind, earlier in reversed(binding[step.agent, step.instance]):
             if reading[earlier.ballot] <= ballot:

@@ -3,11 +3,13 @@
 import math
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from itertools import accumulate, chain
+from operator import attrgetter, itemgetter
 from typing import NamedTuple
+
+import msgspec
 
 from harness.checkers import vote_rules
 from harness.programs.consensus.checkers.ballot_order import Ballot, Reading
@@ -16,6 +18,8 @@ from harness.programs.consensus.checkers.step_order.activity_timelines import RO
 from harness.programs.consensus.checkers.step_order.hidden_steps import ALL_INSTANCES, HiddenSteps
 from harness.programs.consensus.checkers.step_order.uncertainty import Uncertainty
 from harness.text.lists import joined
+
+_BALLOT = itemgetter(0)
 
 
 class Breach(NamedTuple):
@@ -27,12 +31,11 @@ class Breach(NamedTuple):
     """The evidence. The last step breaks the rule."""
 
 
-@dataclass
-class Tally:
+class Tally(msgspec.Struct):
     """The votes of one ballot in one instance."""
 
     first: Step
-    voters: dict[str, Step] = field(default_factory=dict)
+    voters: dict[str, Step] = {}
 
     def is_for(self, value: object) -> bool:
         return self.first.value == value
@@ -43,39 +46,39 @@ class _Promises:
 
     def __init__(self, reading: Reading, promises: list[Step]) -> None:
         self._reading = reading
-        self._rising: dict[tuple[str, str], list[Step]] = defaultdict(list)
-        self._by_instance: dict[str, list[Step]] = defaultdict(list)
-        for promise in sorted(promises, key=self._ballot):
-            self._by_instance[promise.instance].append(promise)
-        for promise in promises:
+        self._rising: dict[tuple[str, str], list[tuple[Ballot, Step]]] = defaultdict(list)
+        self._by_instance: dict[str, list[tuple[Ballot, Step]]] = defaultdict(list)
+        with_ballots = [(reading[promise.ballot], promise) for promise in promises]
+        for ballot, promise in sorted(with_ballots, key=_BALLOT):
+            self._by_instance[promise.instance].append((ballot, promise))
+        for ballot, promise in with_ballots:
             rising = self._rising[promise.agent, promise.instance]
-            if not rising or self._ballot(promise) > self._ballot(rising[-1]):
-                rising.append(promise)
-
-    def _ballot(self, step: Step) -> Ballot:
-        return self._reading[step.ballot]
+            if not rising or ballot > rising[-1][0]:
+                rising.append((ballot, promise))
 
     def just_below(self, vote: Step) -> Step | None:
         """A promise of the next lower ballot that has been started in the vote's instance."""
         promises = self._by_instance.get(vote.instance) or self._by_instance[ALL_INSTANCES]
-        position = bisect_left(promises, self._ballot(vote), key=self._ballot)
-        return promises[position - 1] if position else None
+        position = bisect_left(promises, self._reading[vote.ballot], key=_BALLOT)
+        return promises[position - 1][1] if position else None
 
     def of_ballot(self, vote: Step) -> Iterator[Step]:
         """The promises of the vote's ballot: for its instance, and for all instances."""
-        ballot = self._ballot(vote)
+        ballot = self._reading[vote.ballot]
         for instance in (vote.instance, ALL_INSTANCES):
             promises = self._by_instance.get(instance, [])
-            begin = bisect_left(promises, ballot, key=self._ballot)
-            yield from promises[begin : bisect_right(promises, ballot, key=self._ballot)]
+            begin = bisect_left(promises, ballot, key=_BALLOT)
+            yield from (promise for _, promise in promises[begin : bisect_right(promises, ballot, key=_BALLOT)])
 
-    def against(self, acceptor: str, vote: Step) -> Iterator[Step]:
+    def against(self, acceptor: str, vote: Step) -> list[Step]:
         """The acceptor's earliest promises that forbid such a vote: for its instance, and for all instances."""
-        ballot = self._ballot(vote)
+        ballot = self._reading[vote.ballot]
+        promises = []
         for instance in (vote.instance, ALL_INSTANCES):
             rising = self._rising.get((acceptor, instance))
-            if rising and self._ballot(rising[-1]) > ballot:
-                yield rising[bisect_right(rising, ballot, key=self._ballot)]
+            if rising and rising[-1][0] > ballot:
+                promises.append(rising[bisect_right(rising, ballot, key=_BALLOT)][1])
+        return promises
 
 
 def first_of_each_rule(breaches: list[Breach]) -> list[Breach]:
@@ -110,25 +113,22 @@ class VoteRules:
         keeps_all = len(kept_promises) == len(promises)
         self._kept_promises = self._printed_promises if keeps_all else _Promises(reading, kept_promises)
         self._kept_votes = [step for step in votes if not uncertainty.may_be_lost(step)]
-        self.instances = self._tallies(self._kept_votes)
-        self._printed_votes: dict[tuple[str, str], dict[Ballot, Tally]] = defaultdict(dict)
+        self.instances: dict[str, dict[Ballot, Tally]] = self._tallies(self._kept_votes, attrgetter("instance"))
+        self._printed_votes: dict[tuple[str, str], dict[Ballot, Tally]]
         """By instance and value."""
-        for vote in votes:
-            self._count(self._printed_votes[vote.instance, vote.value], vote)
+        self._printed_votes = self._tallies(votes, attrgetter("instance", "value"))
 
-    def _tallies(self, votes: list[Step]) -> dict[str, dict[Ballot, Tally]]:
-        instances: dict[str, dict[Ballot, Tally]] = {}
+    def _tallies[Key](self, votes: list[Step], key: Callable[[Step], Key]) -> dict[Key, dict[Ballot, Tally]]:
+        groups: dict[Key, dict[Ballot, Tally]] = defaultdict(dict)
         for vote in votes:
-            self._count(instances.setdefault(vote.instance, {}), vote)
-        return instances
-
-    def _count(self, tallies: dict[Ballot, Tally], vote: Step) -> None:
-        ballot = self.reading[vote.ballot]
-        tally = tallies.get(ballot)
-        if tally is None:
-            tallies[ballot] = Tally(vote, {vote.agent: vote})
-        elif tally.is_for(vote.value):
-            tally.voters.setdefault(vote.agent, vote)
+            tallies = groups[key(vote)]
+            ballot = self.reading[vote.ballot]
+            tally = tallies.get(ballot)
+            if tally is None:
+                tallies[ballot] = Tally(vote, {vote.agent: vote})
+            elif tally.first.value == vote.value:
+                tally.voters.setdefault(vote.agent, vote)
+        return dict(groups)
 
     def breaches(self, decisions: list[Step]) -> list[Breach]:
         """The earliest first."""
@@ -147,8 +147,8 @@ class VoteRules:
 
     def _broken_promises(self) -> Iterator[Breach]:
         """Only an acceptor's first vote in a ballot counts, because it may answer a repeated request again."""
-        tallies = (tally for ballots in self._printed_votes.values() for tally in ballots.values())
-        for vote in (vote for tally in tallies for vote in tally.voters.values()):
+        tallies = [tally for ballots in self._printed_votes.values() for tally in ballots.values()]
+        for vote in [vote for tally in tallies for vote in tally.voters.values()]:
             for promise in self._kept_promises.against(vote.agent, vote):
                 if self.votes_after(promise, vote) and not self.hidden.may_be_repeat(vote, promise):
                     restarted = ", restarted" if promise.line.incarnation != vote.line.incarnation else ""
@@ -167,7 +167,7 @@ class VoteRules:
     def _unsafe(self) -> Iterator[Breach]:
         lowest = {instance_and_value: min(ballots) for instance_and_value, ballots in self._printed_votes.items()}
         for tallies in self.instances.values():
-            has_one_value = len({tally.first.value for tally in tallies.values()}) == 1
+            has_one_value = len(tallies) == 1 or len({tally.first.value for tally in tallies.values()}) == 1
             rivals = {} if has_one_value else dict(self._rivals(tallies))
             for ballot, tally in tallies.items():
                 vote = tally.first
@@ -227,11 +227,14 @@ class VoteRules:
         """The other acceptors that had certainly promised nothing above the tally's ballot at the time of the vote."""
         free = []
         for acceptor in self.acceptors if self._has_promises else ():
-            promises = self._printed_promises.against(acceptor, tally.first)
-            if acceptor in tally.voters or any(self._may_precede(promise, vote) for promise in promises):
+            if acceptor in tally.voters:
                 continue
-            if not self.hidden.may_have_promised(acceptor, vote):
-                free.append(acceptor)
+            for promise in self._printed_promises.against(acceptor, tally.first):
+                if self._may_precede(promise, vote):
+                    break
+            else:
+                if not self.hidden.may_have_promised(acceptor, vote):
+                    free.append(acceptor)
         return free
 
     def _may_precede(self, promise: Step, vote: Step) -> bool:
@@ -295,4 +298,6 @@ class VoteRules:
                 votes += 1
             else:
                 votes += self.hidden.may_have_voted(acceptor, first_vote, decision, prints_it_later=vote is not None)
-        return votes >= self._quorum
+            if votes >= self._quorum:
+                return True
+        return False

@@ -17,7 +17,6 @@ from harness.programs.consensus.checkers import so_far
 from harness.programs.consensus.checkers.printed_record import record_of
 from harness.programs.consensus.checkers.registry import ABANDONED_NOTE
 from harness.record.results import Violation
-from harness.record.rows import RecordedRun
 from harness.runs import early_end
 from harness.runs.run import Abandoned, Run
 from nemesis.plan import SECOND
@@ -89,7 +88,7 @@ class EarlyViolation:
             elapsed_ns = now_ns - (self._healed_ns or 0)
             look.due_ns = now_ns + max(SHORTEST_PAUSE_NS, (look.growth - 1) * elapsed_ns)
         with run.watchdog.paused():
-            case = Case(RecordedRun(run.directory), run.plan)
+            case = run.case()
             violations = list(look.violations(case))
             # The trial must still see whether the system file fits the program.
             if violations and not run.plan.faults and not record_of(case).values.compared:

@@ -32,9 +32,10 @@ from harness.programs.consensus.running.floods import (
 from harness.programs.consensus.running.members import Members
 from harness.programs.consensus.system import CATCH_UP, NOTE, PROGRESS, Declaration, load_hook
 from harness.programs.consensus.trial import pace
-from harness.record.rows import FaultEvent, RecordedRun
+from harness.record.rows import FaultEvent
 from harness.runs.lifecycle import Lifecycle, validate_system
 from harness.runs.run import Run
+from harness.runs.scheduling import distinct_faults
 from harness.system_kind import kind_declared_by, kind_for
 from harness.systems.loading.from_plan import system_of, system_used
 from harness.systems.loading.hooks import client_nodes, client_roles
@@ -75,8 +76,9 @@ def validate_steps(plan: Plan) -> None:
     if kind_declared_by(system) is not kind_for(plan):
         raise UserError("this plan was made for a system file with other declarations; pass it with --plan")
     validate_system(plan)
-    for index, fault in enumerate(plan.faults):
-        unknown = set(names_in(fault.target)).difference(dict(members(plan.cluster)))
+    nodes = dict(members(plan.cluster))
+    for index, fault in distinct_faults(plan, "target", "from_ns", "trigger", "until"):
+        unknown = set(names_in(fault.target)).difference(nodes)
         if unknown and fault.from_ns is None and not _prints_names(system):
             raise UserError(f"faults[{index}].target: to name {min(unknown)}, add the group `agent` to `learned`")
         for event in map(event_of, (fault.trigger, fault.until)):
@@ -377,7 +379,7 @@ class LogWatch:
         return not is_waiting and all(map(liveness.is_overdue, debts))
 
     def case(self) -> Case:
-        return Case(RecordedRun(self._run.directory), self._run.plan)
+        return self._run.case()
 
     def note_redirected_output(self) -> None:
         redirected = {name: self._backend.redirected_output(name) for name in self._run.names if self._run.on_track}

@@ -10,7 +10,11 @@ Only the order of the ballots counts, and which values are equal. So the states 
 from collections import defaultdict
 from collections.abc import Iterable
 from functools import lru_cache
-from typing import Any, NamedTuple
+from itertools import starmap
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
 
 from nemesis.triggers.printed_steps import ACCEPTED, LEARNED, PROMISED
 
@@ -19,7 +23,7 @@ ALL_INSTANCES = ""
 Ballot = tuple[Any, ...]
 
 
-class Step(NamedTuple):
+class Step(msgspec.Struct, frozen=True, gc=False):
     kind: str
     agent: str
     instance: str = ALL_INSTANCES
@@ -27,7 +31,7 @@ class Step(NamedTuple):
     value: str = ""
 
 
-class _Acceptor(NamedTuple):
+class _Acceptor(msgspec.Struct, frozen=True, gc=False):
     promise: Ballot = ()
     vote: Ballot = ()
     value: str = ""
@@ -76,15 +80,15 @@ class _Instances:
         # With numbers in place of their values, most instances look like an earlier one.
         numbers: dict[str, int] = {}
         acceptors = [
-            (promise, vote, numbers.setdefault(value, len(numbers)), has_restarted, has_learned)
-            for promise, vote, value, has_restarted, has_learned in self._acceptors[instance].values()
+            (one.promise, one.vote, numbers.setdefault(one.value, len(numbers)), one.has_restarted, one.has_learned)
+            for one in self._acceptors[instance].values()
         ]
         return "!" * (instance in self._learned) + _in_words(tuple(acceptors))
 
 
 @lru_cache(maxsize=4096)
 def _in_words(fields: tuple[tuple[Any, ...], ...]) -> str:
-    acceptors = list(map(_Acceptor._make, fields))
+    acceptors = list(starmap(_Acceptor, fields))
     ballots = sorted({(), *(ballot for one in acceptors for ballot in (one.promise, one.vote))})
     values = list(dict.fromkeys(one.value for one in sorted(acceptors, key=lambda one: one.vote) if one.vote))
     words = []
@@ -95,19 +99,13 @@ def _in_words(fields: tuple[tuple[Any, ...], ...]) -> str:
 
 
 def _after(acceptor: _Acceptor, step: Step) -> _Acceptor:
-    promise, vote, value, has_restarted, has_learned = acceptor
     if step.kind == RESTARTED:
-        has_restarted = True
-    elif step.kind == LEARNED:
-        has_learned = True
-    elif step.kind == PROMISED:
-        promise = step.ballot
-        has_restarted = False
-    else:
-        promise = max(promise, step.ballot)
-        vote, value = step.ballot, step.value
-        has_restarted = False
-    return _Acceptor(promise, vote, value, has_restarted, has_learned)
+        return replace(acceptor, has_restarted=True)
+    if step.kind == LEARNED:
+        return replace(acceptor, has_learned=True)
+    if step.kind == PROMISED:
+        return replace(acceptor, promise=step.ballot, has_restarted=False)
+    return _Acceptor(max(acceptor.promise, step.ballot), step.ballot, step.value, has_learned=acceptor.has_learned)
 
 
 def states_in(steps: Iterable[Step]) -> dict[str, int]:

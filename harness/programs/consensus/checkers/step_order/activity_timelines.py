@@ -9,7 +9,7 @@ from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterable
 from functools import cached_property
-from itertools import accumulate
+from itertools import accumulate, chain
 
 from harness.record.activity import Act, Activity
 from harness.record.log_lines import LogLine
@@ -35,15 +35,16 @@ class Timeline:
         first = NEVER
         for act in acts:
             moments = self.moments[act]
-            if moments and moments[-1] > after:
-                first = min(first, moments[bisect_right(moments, after)])
+            if moments and moments[-1] > after and (moment := moments[bisect_right(moments, after)]) < first:
+                first = moment
         return first
 
     def last(self, acts: Iterable[Act], before: int) -> int:
         last = BEGINNING
         for act in acts:
-            if position := bisect_left(self.moments[act], before):
-                last = max(last, self.moments[act][position - 1])
+            moments = self.moments[act]
+            if moments and moments[0] < before and (moment := moments[bisect_left(moments, before) - 1]) > last:
+                last = moment
         return last
 
     def has(self, acts: Iterable[Act], after: int = BEGINNING, before: int = NEVER) -> bool:
@@ -113,7 +114,8 @@ class IdleTimes:
 
     def __init__(self, timelines: Timelines, timeline: Process | Life) -> None:
         self._rests = timeline.moments[timeline.rests[0]]
-        ends = (min(timeline.end, timeline.first(_DOINGS, rest)) for rest in self._rests)
+        doings = sorted(chain(*[timeline.moments[act] for act in _DOINGS], [NEVER]))
+        ends = [min(timeline.end, doings[bisect_right(doings, rest)]) for rest in self._rests]
         durations_ns = (
             timelines.time_ns(end) - timelines.time_ns(rest) for rest, end in zip(self._rests, ends, strict=True)
         )
@@ -141,17 +143,26 @@ class Timelines:
         self._threads: dict[int, Thread] = {}
         self._print_times_ns: dict[Process, list[float]] = {}
         self._idle_times: dict[Process | Life, IdleTimes] = {}
+        alike: dict[tuple[int, int, int], list[int]] = defaultdict(list)
         for moment, row in enumerate(rows):
-            act, tid = row.act, row.thread
-            process = self._processes.get(row.pid) or self._add_process(row.node, row.pid, moment)
-            process.moments[act].append(moment)
-            process.life.moments[act].append(moment)
-            if tid:
-                (self._threads.get(tid) or self._add_thread(process, tid)).moments[act].append(moment)
-            elif act in ENDS:
-                process.end = moment
-                if all(other.end != NEVER for other in process.life.processes):
-                    process.life.end = moment
+            alike[row.pid, row.thread, row.act].append(moment)
+        for moments in alike.values():  # in the order of their first rows
+            self._add(rows[moments[0]], moments)
+        for timeline in (*self._processes.values(), *self._threads.values(), *chain(*self.lives.values())):
+            for moments in timeline.moments.values():
+                moments.sort()
+
+    def _add(self, row: Activity, moments: list[int]) -> None:
+        """Add all rows that differ from this one only in their times."""
+        process = self._processes.get(row.pid) or self._add_process(row.node, row.pid, moments[0])
+        process.moments[row.act] += moments
+        process.life.moments[row.act] += moments
+        if row.thread:
+            (self._threads.get(row.thread) or self._add_thread(process, row.thread)).moments[row.act] += moments
+        elif row.act in ENDS:
+            process.end = moments[-1]
+            if all(other.end != NEVER for other in process.life.processes):
+                process.life.end = moments[-1]
 
     @property
     def is_complete(self) -> bool:

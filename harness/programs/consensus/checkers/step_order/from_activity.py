@@ -22,7 +22,7 @@ or lost.
 
 import math
 from collections.abc import Iterator, Sequence
-from functools import cache
+from functools import cache, cached_property
 
 from harness.programs.consensus.checkers.printed_record import ConsensusRecord, Step
 from harness.programs.consensus.checkers.step_order.activity_timelines import (
@@ -59,7 +59,10 @@ class ActivityUncertainty(Uncertainty):
         numbers = {node: number for number, node in enumerate(record.declared.roles)}
         self._lives = {agent: timelines.lives[numbers[node]] for agent, node in agents.items()}
         self._restart_after = cache(timelines.restart_after)
-        self._gaps = {agent: list(self._find_gaps(agent)) for agent in agents}
+
+    @cached_property
+    def _gaps(self) -> dict[str, list[Gap]]:
+        return {agent: list(self._find_gaps(agent)) for agent in self._lives}
 
     def why_late(self, step: Step) -> Cause:
         printer = self._printers.of[step.agent]

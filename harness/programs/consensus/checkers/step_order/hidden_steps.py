@@ -12,6 +12,7 @@ The first two do not hold if the acceptor has gone on while its lines were waiti
 import math
 from collections import defaultdict
 from collections.abc import Mapping
+from functools import cached_property
 
 from harness.programs.consensus.checkers.ballot_order import Ballot, Reading
 from harness.programs.consensus.checkers.printed_record import Step
@@ -38,15 +39,27 @@ class HiddenSteps:
         self._reading = reading
         self._uncertainty = uncertainty
         self._submitted_ns = submitted_ns
-        self._is_promise_for_all = any(promise.instance == ALL_INSTANCES for promise in promises)
-        self._promised = self._first_steps(promises)
-        self._last_new_step_ns: dict[tuple[str, str], dict[Ballot, float]] = defaultdict(dict)
+        self._promises = promises
+        self._votes = votes
+
+    @cached_property
+    def _is_promise_for_all(self) -> bool:
+        return any(promise.instance == ALL_INSTANCES for promise in self._promises)
+
+    @cached_property
+    def _promised(self) -> dict[str, _FirstSteps]:
+        return self._first_steps(self._promises)
+
+    @cached_property
+    def _last_new_step_ns(self) -> dict[tuple[str, str], dict[Ballot, float]]:
         """For each acceptor, scope and ballot: when the acceptor last took a step that was no repeat."""
-        for instance, ballots in (*self._promised.items(), *self._first_steps(votes).items()):
+        times_ns: dict[tuple[str, str], dict[Ballot, float]] = defaultdict(dict)
+        for instance, ballots in (*self._promised.items(), *self._first_steps(self._votes).items()):
             for ballot, steps in ballots.items():
                 for acceptor, step in steps.items():
-                    last_ns = self._last_new_step_ns[acceptor, self._scope(instance)]
+                    last_ns = times_ns[acceptor, self._scope(instance)]
                     last_ns[ballot] = max(step.time_ns, last_ns.get(ballot, -math.inf))
+        return times_ns
 
     def _first_steps(self, steps: list[Step]) -> dict[str, _FirstSteps]:
         firsts: dict[str, _FirstSteps] = defaultdict(dict)
