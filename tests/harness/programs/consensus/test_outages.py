@@ -7,13 +7,12 @@ from pathlib import Path
 import pytest
 
 import harness
-from harness.backends.probe.abilities import why_no_virtual_time
 from harness.examples import own_paxos
 from reports.figures.lanes import node_lanes
 from reports.loading import load
 from tests.harness.programs.consensus.checkers.modelled_cluster import first_learned_s
 
-pytestmark = [pytest.mark.nightly, pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")]
+pytestmark = pytest.mark.nightly
 
 LEADER_AGENT = """
 '''Node 1 leads. Node 2 takes over after 2.5 s without a heartbeat. It is safe only while node 2 hears node 1.'''
@@ -91,7 +90,7 @@ RATES = [2, 20, 100]
 
 def run_with_one_outage(faults, rate, stop_s):
     """``stop_s``: when the cluster truly decides nothing. The JSON and the plots must agree with the raw lines."""
-    result = harness.run("my_paxos.py", backend="virtual", faults=faults, duration="9s", rate=rate, seed=1)
+    result = harness.run("my_paxos.py", backend="in-process", faults=faults, duration="9s", rate=rate, seed=1)
     assert result.verdict == "PASS", result.results.sentence
     model = load(result.directory)
     assert model.availability.outage_ns == result.results.metrics["outage_ns"]

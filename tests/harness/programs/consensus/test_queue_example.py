@@ -7,7 +7,6 @@ import pytest
 from click.testing import CliRunner
 
 import harness
-from harness.backends.probe.abilities import why_no_virtual_time
 from harness.commands.cli import torture
 from harness.commands.make_torture.leader_costs import Cost, leader_costs
 from harness.errors import UserError
@@ -18,7 +17,7 @@ from reports.loading import load
 from tests.harness.programs.consensus.test_runs import edit
 from tests.journeys.tutorial import BLOCK, Tutorial
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")]
+pytestmark = pytest.mark.slow
 
 AGENTS = "queue_agents.py"
 
@@ -32,7 +31,7 @@ def example(tmp_path, monkeypatch):
 
 
 def run(*faults, duration="1s"):
-    return harness.run("queue_paxos.py", backend="virtual", faults=list(faults), duration=duration, rate=10, seed=1)
+    return harness.run("queue_paxos.py", backend="in-process", faults=list(faults), duration=duration, rate=10, seed=1)
 
 
 def on_leader(kind, at, duration):

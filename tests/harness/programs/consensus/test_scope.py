@@ -7,7 +7,6 @@ import pytest
 
 import harness
 from harness import UserError
-from harness.backends.probe.abilities import why_no_virtual_time
 from harness.record.scope import Scope
 from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.plan import Pace
@@ -114,21 +113,19 @@ def test_five_acceptors_are_suggested_unless_they_were_tried(tmp_path, roles, ad
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")
 @pytest.mark.parametrize(("declared", "advice"), [((3, 5), "also tries 5 nodes"), ((3, 4), "add 5 to")])
 def test_file_with_sizes_is_not_told_to_set_them(system, tmp_path, declared, advice):
     file = system(f"nodes = 3; cluster_sizes = {declared}")
-    result = harness.run(file, backend="virtual", faults="none", duration="1s", store=tmp_path / "store")
+    result = harness.run(file, backend="in-process", faults="none", duration="1s", store=tmp_path / "store")
     assert advice in result.results.scope.size_advice
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")
 def test_fault_on_the_leader_gets_advice_that_a_consensus_can_follow(system, tmp_path):
     plan = {"duration": "1s", "faults": [{"kind": "pause", "target": "leader", "at": "100ms", "duration": "100ms"}]}
     (tmp_path / "plan.json").write_text(json.dumps(plan))
     with pytest.raises(harness.UserError, match="step:proposer") as refusal:
-        harness.run(system("nodes = 3"), plan=tmp_path / "plan.json", backend="virtual", store=tmp_path / "store")
+        harness.run(system("nodes = 3"), plan=tmp_path / "plan.json", backend="in-process", store=tmp_path / "store")
     assert "leader()" not in str(refusal.value)
 
 
@@ -148,7 +145,6 @@ def test_only_udp_and_resets_lose_messages(transports):
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")
 @pytest.mark.parametrize(("family", "transport"), [("AF_INET", UDP), ("AF_UNIX", UNIX)])
 def test_pass_names_what_it_has_used(system, tmp_path, family, transport):
     body = "roles = {'learner': 2, 'proposer': 1}; client_roles = ('proposer',); cluster_sizes = (3, 4)"

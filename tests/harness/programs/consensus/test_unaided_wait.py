@@ -6,10 +6,9 @@ from pathlib import Path
 import pytest
 
 import harness
-from harness.backends.probe.abilities import why_no_virtual_time
 from tests.guilty_twins import guilty_twin
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")]
+pytestmark = pytest.mark.slow
 
 SYSTEM = r"""
 import json, socket, sys
@@ -63,7 +62,7 @@ def run_log(repair, load, *faults):
     Path("log.py").write_text(SYSTEM.format(program=program, repair=repair, load=load))
     plan = {"duration": "2s", "faults": faults, "workload": {"rate": 20, "clients": 1}}
     Path("plan.json").write_text(json.dumps(plan))
-    return harness.run("log.py", plan="plan.json", backend="virtual").results
+    return harness.run("log.py", plan="plan.json", backend="in-process").results
 
 
 def action(name, node, at_ms):

@@ -82,7 +82,7 @@ def run_store(mistake, *lines, base="Consensus", faults=(), **load):
     Path("store.py").write_text(STORE.format(base=base, mistake=mistake, lines="\n    ".join(lines)))
     plan = {"duration": "1s", "faults": faults, "workload": {"clients": 2, "rate": 20, **load}}
     Path("plan.json").write_text(json.dumps(plan))
-    return harness.run("store.py", plan="plan.json", backend="virtual")
+    return harness.run("store.py", plan="plan.json", backend="in-process")
 
 
 def rules_of(result):

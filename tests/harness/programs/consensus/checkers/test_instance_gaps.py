@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 
 import harness
-from harness.backends.probe.abilities import why_no_virtual_time
 from harness.record.excuses import UNLEARNED_INSTANCE
 from harness.record.results import Verdict
 from tests.guilty_twins import guilty_twin
@@ -193,7 +192,6 @@ def test_each_finding_says_how_to_waive_it(record, write, check, other, has_othe
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")
 @pytest.mark.parametrize(("retry_s", "expected"), [("3", []), ("inf", [BLAMED])])
 def test_run_waits_for_a_proposal_that_was_lost(tmp_path, retry_s, expected):
     plan = {
@@ -202,7 +200,7 @@ def test_run_waits_for_a_proposal_that_was_lost(tmp_path, retry_s, expected):
     }
     (tmp_path / "plan.json").write_text(json.dumps(plan))
     system = Path(__file__).with_name("fixed_leader.py")
-    options = {"backend": "virtual", "seed": 0, "store": tmp_path / "store", "settings": {"retry_s": retry_s}}
+    options = {"backend": "in-process", "seed": 0, "store": tmp_path / "store", "settings": {"retry_s": retry_s}}
     result = harness.run(str(system), plan=tmp_path / "plan.json", **options)
     assert [violation.rule for violation in result.violations] == expected
     assert result.verdict == ("FAIL" if expected else "PASS")

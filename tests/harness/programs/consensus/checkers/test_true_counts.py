@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 
 import harness
-from harness.backends.probe.abilities import why_no_virtual_time
 from harness.programs.consensus.checkers.situations import counts
 from harness.record import situations
 from tests.harness.programs.consensus.checkers.counting_paxos import ENCODINGS
@@ -53,7 +52,6 @@ STYLES = [" ".join(filter(None, words)) for words in itertools.product(*CHOICES)
 """Five is coprime to the number of each choice, so these mix all of them."""
 OFTEN = 8
 """A situation that the program has met so often must be counted."""
-needs_virtual_time = pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")
 
 
 def write_system(directory, style):
@@ -81,7 +79,7 @@ def compare(directory, style, seeds):
     system = write_system(directory, style)
     counted, met = Counter(), Counter()
     for seed in seeds:
-        result = harness.run(str(system), backend="virtual", seed=seed, store=directory / "store")
+        result = harness.run(str(system), backend="in-process", seed=seed, store=directory / "store")
         assert not result.violations, result.sentence
         truth = true_counts(result.directory)
         for name, count in result.results.situation_counts.items():
@@ -95,7 +93,6 @@ def compare(directory, style, seeds):
 
 
 @pytest.mark.nightly
-@needs_virtual_time
 @pytest.mark.parametrize("style", ["leader text", "separate text", "leader tcp padded"])
 def test_counts_of_a_program_are_true(tmp_path, style):
     counted, met = compare(tmp_path, style, seeds=[1])
@@ -104,17 +101,15 @@ def test_counts_of_a_program_are_true(tmp_path, style):
 
 
 @pytest.mark.nightly
-@needs_virtual_time
 def test_requests_that_cannot_be_read_are_not_said_to_be_missing(tmp_path):
     system = write_system(tmp_path, "leader scrambled")
-    result = harness.run(str(system), backend="virtual", seed=0, store=tmp_path / "store")
+    result = harness.run(str(system), backend="in-process", seed=0, store=tmp_path / "store")
     listed = [line.situation for line in situations.situation_lines(result.results.situation_counts)]
     assert "a vote came below another acceptor's promise" in listed
     assert not any("lower ballot" in situation for situation in listed)
 
 
 @pytest.mark.nightly
-@needs_virtual_time
 @pytest.mark.parametrize("style", STYLES)
 def test_counts_are_true_in_every_style(tmp_path, style):
     counted, met = compare(tmp_path, style, seeds=[STYLES.index(style)])

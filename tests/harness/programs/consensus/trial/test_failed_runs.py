@@ -89,7 +89,7 @@ def _running_is_imported():
 
 
 def run_once(system, store):
-    result = harness.run(system, backend="virtual", faults="none", duration="1s", store=store)
+    result = harness.run(system, backend="in-process", faults="none", duration="1s", store=store)
     return result.verdict, result.directory
 
 
@@ -109,7 +109,7 @@ def test_failure_in_the_trial_fails_the_command_and_replays(tmp_path, monkeypatc
     assert kept.violations[0].rule.startswith(RULES[harm])
     assert str(directory) in kept.results.reproduce
     (tmp_path / "harm").write_text(harm)
-    again = harness.run(plan=directory / "plan.json", backend="virtual", store=tmp_path / "again")
+    again = harness.run(plan=directory / "plan.json", backend="in-process", store=tmp_path / "again")
     assert again.violations[0].rule == kept.violations[0].rule
 
 

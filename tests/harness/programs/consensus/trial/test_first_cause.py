@@ -2,7 +2,6 @@
 
 import pytest
 
-from harness.backends.probe.abilities import why_no_virtual_time
 from harness.backends.python_command import ROOT
 from harness.errors import UserError
 from harness.programs.consensus.trial import trial_runs
@@ -12,12 +11,12 @@ from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.plan import SECOND
 from tests.harness.programs.consensus.harmed_system import LOADS, harmed_system
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")]
+pytestmark = pytest.mark.slow
 
 
 def pace_of(folder, harm, load, recovery_s=3):
     plan = plan_for(PlanOptions(harmed_system(folder, harm, load, recovery_s), seed=0, virtual=True))
-    return try_out(plan, "virtual", folder / "store").options["pace"]
+    return try_out(plan, "in-process", folder / "store").options["pace"]
 
 
 @pytest.mark.parametrize("load", LOADS)

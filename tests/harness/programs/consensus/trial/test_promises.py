@@ -5,10 +5,9 @@ import sys
 import pytest
 
 import harness
-from harness.backends.probe.abilities import why_no_virtual_time
 from harness.errors import UserError
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(why_no_virtual_time()), reason="virtual time")]
+pytestmark = pytest.mark.slow
 
 NODE = """
 import socket, sys
@@ -56,7 +55,7 @@ class FirstBallot(Consensus):
 def run_with(word, folder):
     (folder / "node.py").write_text(NODE)
     (folder / "first.py").write_text(SYSTEM.format(word=word, python=sys.executable, node=str(folder / "node.py")))
-    return harness.run(str(folder / "first.py"), backend="virtual", faults="none", duration="1s", store=folder / "s")
+    return harness.run(str(folder / "first.py"), backend="in-process", faults="none", duration="1s", store=folder / "s")
 
 
 def test_pattern_that_matches_only_at_a_takeover_is_accepted(tmp_path):
