@@ -3,6 +3,7 @@
 import re
 from collections import Counter
 from itertools import combinations, permutations, product
+from types import SimpleNamespace
 
 import pytest
 
@@ -11,8 +12,9 @@ from nemesis.draws import stream
 from nemesis.faults import KINDS, Fault, fault_params
 from nemesis.faults.active_links import LOST, UNTOUCHED, Links, evidence_of
 from nemesis.faults.evidence import took_effect
-from nemesis.faults.messages import CLIENTS, NOBODY_TALKS, Tally, touched
+from nemesis.faults.messages import CLIENTS, NOBODY_TALKS, PEER_PROCESSES, Tally, touched
 from nemesis.faults.partition import CUT_LINKS, Cut, holes, partition
+from nemesis.targets.agents import AGENTS, Agent
 from nemesis.triggers.printed_steps import PROCESSES
 from tests.nemesis.faults.plain_backend import NAMES, NODES, Injector, PlainBackend, has_taken_effect, steps_of
 
@@ -251,6 +253,30 @@ def test_delays_add_up_until_their_limit_and_pipes_lose_nothing():
     assert links.lateness_ns(1, 0) == 0
     assert links.remove(1) == {"links": 1, "messages": 3, "delayed": 2}
     assert not links.resets_connection(*pipe)
+
+
+@pytest.mark.parametrize("peers", ["", "3"])
+@pytest.mark.parametrize("way", ["in", "out", "within"])
+def test_delay_of_some_processes_affects_only_their_pipes_to_and_from_its_peers(way, peers):
+    links = Links(seed=1)
+    processes = {PROCESSES: "1,2", PEER_PROCESSES: peers}
+    links.add([rule("delay", 0, (0, 0), delay_ns=5, jitter_ns=0, way=way, **processes)])
+    pids = (1, 2, 3, 4)
+    outward = {(near, far) for near, far in product((1, 2), (3,) if peers else pids) if near != far}
+    inward = {(far, near) for near, far in outward}
+    expected = {"in": inward, "out": outward, "within": inward | outward}[way]
+    pairs = product(pids, repeat=2)
+    assert {(sender, receiver) for sender, receiver in pairs if links.lateness_ns(0, 0, sender, [receiver])} == expected
+
+
+@pytest.mark.parametrize(("processes", "named"), [("7,9", [{"name": "west", "pid": 7}]), ("9", None), ("", None)])
+def test_evidence_names_the_agents_among_the_processes_of_a_link_fault(processes, named):
+    injector = Injector(PlainBackend())
+    active = injector.begin("delay", [0], way="within")
+    injector.end(active)
+    injector.nodes.agents = SimpleNamespace(running=lambda: [Agent(7, ("west",)), Agent(8, ("east",))])
+    active.params[PROCESSES] = processes
+    assert steps_of(active).inject(active, injector.nodes).get(AGENTS) == named
 
 
 def test_link_fault_has_an_effect_only_if_it_has_changed_a_message_or_nobody_talks():

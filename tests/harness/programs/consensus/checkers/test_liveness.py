@@ -627,3 +627,110 @@ def test_crash_excuses_no_value_that_was_submitted_after_it(run, submitted_s, is
     run.fault("kill", "n3", 4, 4)
     run.decide(6, 1, "b", NODES[:2])
     assert bool(liveness.Liveness(run.case()).old_debts()) == is_behind
+
+
+def test_stall_does_not_say_where_a_dead_learner_stopped(stuck):
+    stuck.alive = NODES[:2]
+    stuck.fault("kill", "n3", 4, 4)
+    (violation,) = PROGRESS(stuck.case()).violations
+    assert [event["text"] for event in violation.events if "learned" in event["text"]] == ["learned 2 c"] * 2
+
+
+@pytest.mark.parametrize(("missed", "lacks_more"), [(1, False), (2, True)])
+def test_sentence_says_whether_a_learner_lacks_further_instances(run, missed, lacks_more):
+    run.decide(1, 0, "a")
+    for instance in range(1, missed + 1):
+        run.decide(2, instance, "b", NODES[:2])
+    assert ("later ones" in CATCH_UP(run.case()).violations[0].sentence) == lacks_more
+
+
+@pytest.mark.parametrize(("received_s", "is_lost"), [(11, True), (13, True), (13.1, False)])
+def test_request_is_owed_if_it_came_before_the_run_saw_the_recovery(run, received_s, is_lost):
+    run.declared["received"] = r"received (?P<value>.*)"
+    run.ended_s = 20
+    for look_s in (10.5, 13):
+        run.note(look_s, "alive", n1=[], n2=[], n3=[])
+    run.decide(12, 0, "b")
+    run.log(received_s, "received a", ("n3",))
+    assert [one.rule for one in PROGRESS(run.case()).violations] == ["progress/lost-request"] * is_lost
+
+
+def test_slow_host_does_not_excuse_a_learner_that_has_exited(run):
+    run.alive = NODES[:2]
+    run.ended_s = 20
+    run.decide(1, 0, "a")
+    run.decide(12, 1, "b", run.alive)
+    run.rows.append(FaultEvent(ns(2), "note", -1, FINISHED_NOTE, ("n3",), {}))
+    run.note(25, HOST_STALLS, stalls=[], starved=[(ns(at_s), SECOND) for at_s in (3, 4, 5)])
+    assert run.verdict(CATCH_UP) is Verdict.FAIL
+
+
+def test_debt_grows_older_from_the_end_of_the_faults(stuck):
+    stuck.ended_s = HEALED_S + 2
+    seen = liveness.Liveness(stuck.case())
+    debt = seen.old_debts()["n3"]
+    assert seen.is_older(debt, 2 * SECOND)
+    assert not seen.is_older(debt, 2 * SECOND + 1)
+
+
+def test_without_known_submissions_a_learner_owes_an_instance_from_after_the_faults(run):
+    run.declared["submitted"] = ""
+    run.log(1, "learned 0 a", NODES)
+    run.log(12, "learned 1 b", NODES[:2])
+    run.assert_overdue_from(12 + RECOVERY_S, CATCH_UP)
+
+
+def test_learner_gets_its_time_from_the_first_value_after_the_decision_that_it_lacks(run):
+    run.declared["has_load"] = True
+    submit(run, [(at_s, value, "ok", None) for at_s, value in [(0.5, "a"), (11, "b"), (12, "c"), (14, "d")]])
+    run.log(1, "learned 0 a", NODES)
+    run.log(12, "learned 1 b", NODES[:2])
+    run.assert_overdue_from(14 + RECOVERY_S, CATCH_UP)
+
+
+def test_debt_does_not_wait_for_a_probe_if_the_log_hides_the_values_of_the_clients(stuck):
+    stuck.declared |= {"has_load": True, "has_clients": True}
+    stuck.assert_overdue_from(HEALED_S + RECOVERY_S, CATCH_UP)
+
+
+@pytest.mark.parametrize(("killed", "is_stalled"), [(NODES[2:], True), (NODES[1:], False)])
+def test_stall_between_faults_needs_a_quorum(run, killed, is_stalled):
+    run.alive = NODES[: -len(killed)]
+    run.decide(1, 0, "a")
+    for node in killed:
+        run.fault("kill", node, 1.2, 1.2)
+    for at_s in range(2, 10):
+        run.log(at_s, f"submitting v{at_s}")
+    run.decide(12, 1, "b", run.alive)
+    assert bool(PROGRESS(run.case()).violations) == is_stalled
+
+
+@pytest.mark.parametrize(
+    ("change", "is_stalled"),
+    [
+        pytest.param({}, True, id="nothing is learned"),
+        pytest.param({"must_serve": False}, False, id="the fault may stop the program"),
+        pytest.param({"other_code": "Client"}, False, id="no other agent has its role"),
+        pytest.param({"values": liveness.VALUES_IN_VAIN - 1}, False, id="too few values"),
+        pytest.param({"end_s": 2 + RECOVERY_S}, False, id="it is away for the recovery time"),
+        pytest.param({"other_fault_s": 5}, False, id="another fault"),
+        pytest.param({"learned_s": 5}, False, id="a value is learned meanwhile"),
+        pytest.param({"learned_s": 2.2}, True, id="a value is learned at first"),
+    ],
+)
+def test_others_must_serve_while_a_spare_agent_is_away(run, change, is_stalled):
+    run.decide(1, 0, "a")
+    run.fault("pause", "n1", 2, change.get("end_s", 9))
+    run.faults[0] = replace(run.faults[0], must_serve=change.get("must_serve", True))
+    run.rows[-2].evidence["own_agents"] = [{"name": "agent2", "pid": 2}]
+    agents = [_agent(2, "Proposer"), _agent(3, change.get("other_code", "Proposer"))]
+    run.note(31, "own_agents", processes=agents, unmapped=[])
+    if learned_s := change.get("learned_s"):
+        run.decide(learned_s, 1, "b")
+    for number in range(change.get("values", liveness.VALUES_IN_VAIN)):
+        run.log(6, f"submitting v{number}")
+    if other_s := change.get("other_fault_s"):
+        run.fault("pause", "n2", other_s, other_s + 0.1)
+    run.decide(12, 2, "c")
+    violations = PROGRESS(run.case()).violations
+    assert [(one.rule, one.time_ns) for one in violations] == [("progress/stalled", ns(9))] * is_stalled

@@ -152,6 +152,15 @@ def test_vote_is_after_a_promise_if_its_value_was_submitted_after_that(record, i
     assert record.finding() == expected
 
 
+def test_vote_is_after_a_promise_if_the_last_item_of_its_batch_was_submitted_after_that(record):
+    record.declared |= {"submitted": r"submitting (?P<value>.*)", "items": r"\w+"}
+    record.do("n2", "receive, submitting x, send")
+    record.do("n1", f"{HANDED_OVER.format(2)}, {HANDED_OVER.format(3)}, {SYNCED.format(3, 'promised 9')}")
+    record.do("n2", "receive, submitting y, send")
+    record.do("n1", f"{HANDED_OVER.format(3)}, {SYNCED.format(3, 'accepted 0 5 x,y')}")
+    assert record.finding() == "promise/broken"
+
+
 @pytest.mark.parametrize(
     ("pending", "expected"), [(HANDED_OVER.format(2), ("n2", "crash-before-line")), ("rest", "decision/no-quorum")]
 )

@@ -7,9 +7,11 @@ import pytest
 from harness.programs.consensus.checkers import validity
 from harness.programs.consensus.checkers.step_order.uncertainty import Gap, Uncertainty
 from harness.programs.consensus.checkers.submission_times import Submissions
+from harness.record import rewrites
 from harness.record.results import Verdict
+from harness.record.rows import FaultEvent
 from nemesis.plan import SECOND
-from tests.harness.programs.consensus.checkers.test_checks import NODES, Record
+from tests.harness.programs.consensus.checkers.test_checks import NODES, Record, ns
 from tests.harness.programs.consensus.checkers.test_printed_record import submit
 
 ITEMS = ("a", "b", "c")
@@ -172,3 +174,11 @@ def test_invented_value_names_the_pattern_that_may_be_missing(record, learned, d
     record.log(3, f"learned 0 {learned}")
     (violation,) = validity.check(record.case()).violations
     assert {name for name in ("items", "no_op") if name in violation.sentence} == {advised}
+
+
+@pytest.mark.parametrize(("learned_s", "is_invalid"), [(13.9, True), (14, False)])
+def test_changes_after_the_final_reads_need_no_recorded_submission(record, learned_s, is_invalid):
+    record.decide(1, 0, "a")
+    record.rows.append(FaultEvent(ns(14), "note", -1, rewrites.BEGIN, (), {}))
+    record.log(learned_s, "learned 1 rewritten", NODES)
+    assert bool(validity.check(record.case()).violations) == is_invalid
