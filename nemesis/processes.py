@@ -384,7 +384,7 @@ class _Stutter:
         assert self._child.stdout is not None
         until = time.monotonic() + timeout_s
         while not enough():
-            if not wait_readable([self._child.stdout.fileno()], max(0.0, until - time.monotonic())):
+            if not wait_readable([self._child.stdout.fileno()], until - time.monotonic()):
                 return False
             more = os.read(self._child.stdout.fileno(), 4096)
             if not more:

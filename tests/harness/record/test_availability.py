@@ -183,3 +183,22 @@ def test_tally_of_unstarted_operations_is_bounded_and_keeps_its_total():
         unstarted.add(second * 1000 * MS, second * 1000 * MS, 2)
     assert len(unstarted.bursts) == MAX_BURSTS
     assert count_unstarted(unstarted.notes(0), None) == 6 * MAX_BURSTS
+
+
+@pytest.mark.parametrize(
+    ("operations_ms", "longest_ms"),
+    [
+        pytest.param([(2000, 2030, True), (2100, 2110, True)], 30, id="too short for an outage"),
+        pytest.param([(2000, 2300, True), (2400, 2600, True)], 300, id="the first of two outages"),
+        pytest.param([(2000, 2001, False), (2030, 2035, True)], 5, id="a short pause after a refusal is none"),
+        pytest.param([(2000, 2001, False), (2200, 2205, True)], 205, id="a long pause after a refusal"),
+    ],
+)
+def test_longest_stop(operations_ms, longest_ms):
+    assert measure(steady(0, 2000) + operations_ms).longest_stop_ns == longest_ms * MS
+
+
+@pytest.mark.parametrize(("served_ms", "begin_ms"), [(999, 999), (1000, 0)])
+def test_cluster_gets_time_to_start_only_if_it_serves_before_the_final_heal(served_ms, begin_ms):
+    measured = availability([(0, served_ms * MS, True)], 2000 * MS, 100 * MS, until_ns=1000 * MS, first_fault_ns=None)
+    assert measured.period[0] == begin_ms * MS

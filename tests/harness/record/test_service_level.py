@@ -10,7 +10,15 @@ from harness.record.availability import Attempt, availability, kind_of, quorum_a
 from harness.record.outage_causes import LABELS
 from harness.record.periods import merged, split, total_ns
 from harness.record.rows import NO_NODE, UNPLANNED, FaultEvent, Operation
-from harness.record.service_level import ServiceLevel, attempts_in, service_level, side_loads_in, stored_causes
+from harness.record.service_level import (
+    ServiceLevel,
+    attempts_in,
+    due_and_served,
+    service_level,
+    side_loads_in,
+    stored_causes,
+)
+from harness.record.unstarted import Unstarted
 from nemesis.plan import MILLISECOND as MS
 from nemesis.plan import Plan
 from tests.harness.record.test_availability import TICK, ticks_in_outages
@@ -248,3 +256,16 @@ def test_start_is_no_outage(first_success_ms, faults_ms, outages_ms):
     for measured in (level.overall, level.by_kind["writes"]):
         assert [(begin // 10**6, end // 10**6) for begin, end in measured.outages] == outages_ms
         assert measured.longest_stop_ns == max(measured.longest_outage_ns, 10**6)
+
+
+@pytest.mark.parametrize(("healed_ns", "due", "served"), [(None, 8, 4), (100, 6, 2), (99, 5, 1)])
+def test_operations_count_if_they_were_due_by_the_final_heal(healed_ns, due, served):
+    history = []
+    # When each was due (0 if that is unknown), when it was sent, and its outcome.
+    operations = [(10, 10, "ok"), (20, 20, "fail"), (100, 150, "ok"), (101, 160, "ok"), (0, 170, "ok")]
+    for seq, (due_ns, sent_ns, outcome) in enumerate(operations):
+        history.append(Operation("invoke", sent_ns, 0, seq, "write", "k", intended_ns=due_ns))
+        history.append(Operation(outcome, sent_ns + 1, 0, seq, "write", "k"))
+    unstarted = Unstarted()
+    unstarted.add(50, 50, 3)
+    assert due_and_served(history, unstarted.notes(0), healed_ns) == (due, served)

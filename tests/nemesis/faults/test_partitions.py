@@ -269,6 +269,24 @@ def test_delay_of_some_processes_affects_only_their_pipes_to_and_from_its_peers(
     assert {(sender, receiver) for sender, receiver in pairs if links.lateness_ns(0, 0, sender, [receiver])} == expected
 
 
+def test_delay_of_some_processes_affects_a_queue_with_one_such_reader_and_no_socket():
+    injector = Injector(PlainBackend())
+    active = injector.begin("delay", [0], delay_ns=5, jitter_ns=0, way="in")
+    injector.end(active)
+    active.params[PROCESSES] = "7"
+    steps_of(active).inject(active, injector.nodes)
+    assert injector.backend.links.lateness_ns(0, 0, sender_pid=1, receiver_pids=[7, 8]) == 5
+    assert not affected(injector.backend)
+
+
+def test_message_is_not_counted_again_when_it_arrives():
+    links = Links(seed=1)
+    links.add([rule("delay")])
+    links.fate(0, 1, 0)
+    links.count_arrival(0, 1)
+    assert links.so_far(0)["messages"] == 1
+
+
 @pytest.mark.parametrize(("processes", "named"), [("7,9", [{"name": "west", "pid": 7}]), ("9", None), ("", None)])
 def test_evidence_names_the_agents_among_the_processes_of_a_link_fault(processes, named):
     injector = Injector(PlainBackend())

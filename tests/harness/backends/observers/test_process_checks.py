@@ -214,6 +214,24 @@ def test_one_process_of_the_target_and_one_busy_rival_are_enough_for_a_hog(start
     assert check.after_inject() == check.before_heal() == {}
 
 
+def test_rival_that_has_exited_is_not_busy(start, monkeypatch):
+    check = check_of(watch_of("hog", []), [start()])
+    start()
+    monkeypatch.setattr(os, "sched_getaffinity", lambda pid: {0})
+    assert check.after_inject() == {}
+    monkeypatch.setattr(procfs, "state", lambda pid: procfs.GONE)
+    assert CONTRADICTED in check.before_heal()
+
+
+def test_status_that_cannot_be_read_shows_no_pending_signal(start, monkeypatch):
+    def vanished(pid, label):
+        raise ProcessLookupError
+
+    check = check_of(watch_of("pause", []), [start()])
+    monkeypatch.setattr(procfs, "status_field", vanished)
+    assert CONTRADICTED in check.after_inject()
+
+
 def test_process_is_dead_while_its_last_threads_are_being_removed(start, monkeypatch):
     check = check_of(watch_of("kill", []), [start()])
     monkeypatch.setattr(procfs, "state", lambda pid: procfs.GONE)
