@@ -10,7 +10,6 @@ from harness.programs.consensus.checkers.printed_record import quoted
 from harness.record.log_lines import Logs
 
 _TRACEBACK = r"^Traceback \(most recent call last\):"
-_START_METHOD = re.compile(r"multiprocessing/popen_(forkserver|spawn)\w*\.py")
 _STARTS_WHILE_IMPORTING = "in _check_not_importing_main"
 _FRAME = re.compile(r'File "(?P<file>.+)", line (?P<line>\d+)')
 _LIBRARY = re.compile(r"^<|/lib/python3\.\d+t?/")
@@ -29,13 +28,11 @@ def start_error(logs: Logs) -> str:
         return ""
     exception = " ".join(takewhile(bool, message)) if message[0].endswith(":") else message[0]
     crash = f"a process of {first.source} crashed{_place(frames)} with {quoted(exception)}"
-    stack = "\n".join(frames)
-    method = _START_METHOD.search(stack)
-    if not method or _STARTS_WHILE_IMPORTING not in stack:
+    if not any(_STARTS_WHILE_IMPORTING in frame for frame in frames):
         return crash
-    return (
-        f"{crash}\n  With the start method {method[1]}, each Process imports your script again, and so starts all the others. "
-        'Put the code that starts them under `if __name__ == "__main__":`.'
+    return (  # the frames do not show which method it is: in one process, spawn stands in for forkserver
+        f"{crash}\n  With the start methods forkserver and spawn, each Process imports your script again, and so starts "
+        'all the others. Put the code that starts them under `if __name__ == "__main__":`.'
     )
 
 

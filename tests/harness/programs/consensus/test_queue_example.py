@@ -95,7 +95,7 @@ def test_each_message_on_a_queue_is_counted():
 def test_missing_guard_shows_the_crash_and_the_start_method(method):
     start = f"import multiprocessing\nmultiprocessing.set_start_method({method!r}, force=True)\nif True:"
     edit(AGENTS, 'if __name__ == "__main__":', start)
-    with pytest.raises(UserError, match=rf"(?s){AGENTS}:\d+ with `RuntimeError.*start method {method},") as raised:
+    with pytest.raises(UserError, match=rf"(?s){AGENTS}:\d+ with `RuntimeError.*start methods .*{method}") as raised:
         run()
     assert "recovery_s" not in str(raised.value)
 
