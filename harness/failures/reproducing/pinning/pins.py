@@ -11,8 +11,9 @@ import shutil
 import stat
 import time
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
+from functools import lru_cache
 from pathlib import Path
 
 import msgspec
@@ -217,6 +218,14 @@ _unshared: dict[str, PinList] = {}
 """The lists of this process, by directory, if it cannot reach the shared ones."""
 
 
+def _decoded(data: bytes) -> PinList:
+    return msgspec.msgpack.decode(data, type=PinList)
+
+
+_decoded_once = lru_cache(maxsize=1)(_decoded)
+"""The list has thousands of pins, and few runs add one."""
+
+
 class Pins(msgspec.Struct, frozen=True):
     """The handle on a list of pins. It can be sent to workers."""
 
@@ -228,8 +237,12 @@ class Pins(msgspec.Struct, frozen=True):
         return PinList(self.directory, time.time_ns())
 
     def read(self) -> PinList:
+        """Readings of the same list share their pins, so change those only within ``updating``."""
+        return self._read(lambda data: msgspec.structs.replace(_decoded_once(data)))
+
+    def _read(self, decode: Callable[[bytes], PinList]) -> PinList:
         try:
-            return msgspec.msgpack.decode(Path(self.directory, _LIST).read_bytes(), type=PinList)
+            return decode(Path(self.directory, _LIST).read_bytes())
         except OSError:
             return _unshared.setdefault(self.directory, PinList("", time.time_ns()))
 
@@ -244,7 +257,7 @@ class Pins(msgspec.Struct, frozen=True):
     def updating(self) -> Iterator[PinList]:
         """Yield the list under a lock, and then store it."""
         with _locked(self.directory) if Path(self.directory).is_dir() else nullcontext():
-            pins = self.read()
+            pins = self._read(_decoded)
             yield pins
             self.write(pins)
 
