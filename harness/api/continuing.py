@@ -12,7 +12,6 @@ import msgspec
 
 from harness.api.listener import Listener
 from harness.api.options import PathLike, SystemLike, flags, normalized
-from harness.campaigns.earlier import EarlierCampaign, load_earlier
 from harness.campaigns.memory import CampaignMemory
 from harness.errors import UserError
 from harness.record.redaction.arguments import concealed_arguments, masked_words
@@ -20,6 +19,10 @@ from harness.record.search_files import Search, read_search
 from harness.record.store import INDEX, is_own_index, store_of
 from harness.systems.loading.find import DEFAULT_SYSTEM
 from nemesis.plan import SystemUsed
+lazy from harness.campaigns.earlier import EarlierCampaign, load_earlier
+
+type _Earlier = EarlierCampaign | None
+"""An alias is evaluated lazily, so a new campaign starts its launcher before it imports the code for findings."""
 
 
 class Start(NamedTuple):
@@ -28,7 +31,7 @@ class Start(NamedTuple):
     """The normalized options."""
     known: PathLike | None
     memory: CampaignMemory
-    earlier: EarlierCampaign | None
+    earlier: _Earlier
 
 
 def starting_point(

@@ -18,10 +18,8 @@ from harness.api.listener import Listener
 from harness.api.options import SystemLike, flags
 from harness.backends.registry import BACKENDS, EITHER
 from harness.campaigns.tasks import Task
-from harness.checkers.recorded.missed_targets import LeaderEvidence, is_generated
 from harness.errors import UserError
 from harness.host.time_limit import loading
-from harness.runs.plan_file import complete_plan, read_plan, stale_copy_note, without_defaults
 from harness.runs.system_plan import PlanOptions, plan_for, system_used
 from harness.system_kind import kind_for, kind_named
 from harness.systems.loading.find import DEFAULT_SYSTEM
@@ -33,6 +31,8 @@ from harness.workloads.specified.loading import is_state_machine
 from nemesis.plan import Plan, SystemUsed
 from nemesis.targets import depends_on_leader
 from nemesis.user_code import UserCode
+lazy from harness.checkers.recorded.missed_targets import LeaderEvidence, is_generated
+lazy from harness.runs.plan_file import complete_plan, read_plan, stale_copy_note, without_defaults
 
 SET_BY_PLAN = "the plan already sets this; change it in the plan, or leave out --plan"
 PAXOS_ONLY = ("deployment", "reads", "mutant", "value_bytes", "disk")

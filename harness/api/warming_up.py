@@ -4,6 +4,7 @@ The backend's launcher starts first, so that the rest of this work fills the wai
 """
 
 import sys
+from importlib import import_module
 
 from harness.backends.registry import entry_named, warm_up_backend
 from harness.failures.reproducing.pinning.own_code import own_files
@@ -20,3 +21,4 @@ def warm_up(plan: Plan, backend: str) -> None:
     kind_for(plan).procedure()
     environment()
     file_hashes([sys.executable, *own_files()])
+    import_module("harness.campaigns.campaign")
