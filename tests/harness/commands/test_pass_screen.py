@@ -18,6 +18,7 @@ from harness.failures.findings.finding import KNOWN, Finding
 from harness.record.excuses import RULES, Excuse
 from harness.record.properties import Property, PropertyTally
 from harness.record.results import CheckResult, Verdict
+from harness.record.scope import Scope
 from harness.record.search_files import SITES
 from harness.record.situations import COMPETING, DURING_ABSENCE, MISTAKES, SECOND_BALLOT
 from nemesis.faults import KINDS
@@ -116,6 +117,13 @@ def test_any_passing_campaign_fits_twelve_rows_with_its_note(screen, capsys, col
         assert all(phrase in text for phrase in ("no write succeeded", "77 instances", "75.0 %", "15 faults"))
         assert "not tested" in text
         assert next_line.split()[:4] == ["next", "torture", "simulate", "--continue"]
+
+
+def test_passing_search_shows_the_measured_pace_if_it_has_room(screen):
+    pace = "a value takes 5 ms, up to 300 ms if the leading agent is cut off"
+    result = CampaignResult(5, 900, 400, 0, 1, 2.0, False, [], {}, "store/campaign/latest", slots=77)
+    text = screen(print_campaign, replace(result, scope=Scope("agents restart", pace=pace)), [])
+    assert re.search(rf"^  pace +{pace}$", text, re.MULTILINE)
 
 
 def as_own_paxos(results, *checks):
