@@ -57,6 +57,10 @@ SLOW_ABSENCE_STARTS = 30
 """A slow program may need this many times as long for a takeover as for its first value."""
 MAX_CALLS = 40_000
 """What the load of one run of the trial may cost, in system calls."""
+QUICK_PROBE_CALLS = 16_000
+"""A probe run may cost this much, and more only if the program's first value was slow."""
+SECOND_TRY_SHARE = 0.5
+"""Of those calls. A further way to take an agent away helps either soon, or not at all."""
 POLL_NS = 500 * MILLISECOND
 RETRY_WAIT_NS = 8 * SECOND
 STALL_BUDGETS = 3
@@ -127,7 +131,8 @@ def measure_pace(calm: Observed, model: FaultModel, max_rate: float, run: Run) -
         return pace
     gap_ns = max(LEAST_GAP_NS, LATENCIES_PER_GAP * pace.latency_ns, int(SECOND / max_rate))
     for removal in _removals(model):
-        probe = run(_probe_plan(calm, gap_ns, list(_probe_faults(calm, model, pace, removal))))
+        budget = SECOND_TRY_SHARE if pace.waited_ns else 1
+        probe = run(_probe_plan(calm, gap_ns, list(_probe_faults(calm, model, pace, removal)), budget))
         if probe is None:
             return replace(pace, is_partial=not pace.waited_ns)
         pace = _with_probe(pace, probe, removal)
@@ -249,10 +254,12 @@ def _absent_agents(calm: Observed, model: FaultModel, removal: str) -> list[str]
     return [STEP + "proposer"] if removal == "kill" and targets else targets
 
 
-def _probe_plan(observed: Observed, gap_ns: int, faults: list[Fault]) -> Plan:
+def _probe_plan(observed: Observed, gap_ns: int, faults: list[Fault], budget: float = 1) -> Plan:
+    """``budget``: a factor on what the run may cost."""
     calm = observed.case.plan
     has_clients = observed.record.declared.has_clients
     first_election_calls = observed.calls * max(0, observed.decided_ns[0]) // observed.length_ns
+    calls = min(MAX_CALLS, max(QUICK_PROBE_CALLS, SLOW_ABSENCE_STARTS * first_election_calls))
     return replace(
         calm,
         strategy=SCENARIO,
@@ -260,7 +267,7 @@ def _probe_plan(observed: Observed, gap_ns: int, faults: list[Fault]) -> Plan:
         duration_ns=max(fault.duration_ns for fault in faults) if faults else gap_ns,
         workload=replace(calm.workload, rate=SECOND / gap_ns, slows_down=SLOWING, stand_ins=has_clients),
         timing=replace(calm.timing, operation_timeout_ns=max(calm.timing.operation_timeout_ns, RETRY_WAIT_NS)),
-        virtual=replace(calm.virtual, poll_ns=POLL_NS, max_calls=MAX_CALLS + first_election_calls),
+        virtual=replace(calm.virtual, poll_ns=POLL_NS, max_calls=int(budget * calls) + first_election_calls),
     )
 
 
@@ -269,7 +276,7 @@ def _plan_without_leader(calm: Observed, gap_ns: int, pace: Pace) -> Plan:
     limit_ns = max(LONGEST_ABSENCE_NS, SLOW_ABSENCE_STARTS * pace.start_ns)
     cut = Fault(PARTITION, "leader", trigger=DECIDED, until=_GONE_ON, duration_ns=limit_ns, episode=1)
     plan = _probe_plan(calm, gap_ns, [replace(cut, params={IN_FLIGHT: HELD}, must_serve=True)])
-    return replace(plan, virtual=replace(plan.virtual, max_calls=STALL_BUDGETS * plan.virtual.max_calls))
+    return replace(plan, virtual=replace(plan.virtual, max_calls=plan.virtual.max_calls + STALL_BUDGETS * MAX_CALLS))
 
 
 def _with_probe(pace: Pace, probe: Observed, removal: str) -> Pace:

@@ -154,3 +154,14 @@ def test_takeover_is_measured_although_the_client_would_stay_at_the_absent_leade
     pace = try_out(plan, "virtual", Path("store")).options["pace"]
     assert (pace.removal, pace.waited_ns) == ("partition", 0)
     assert 0.5 < pace.takeover_ns / SECOND < 2
+
+
+def test_busy_program_without_a_takeover_gets_a_cheap_trial(monkeypatch):
+    """Its first value is quick, so the runs that wait in vain end at their least budgets."""
+    monkeypatch.setattr("harness.programs.consensus.trial.pace.QUICK_PROBE_CALLS", 2000)
+    Path("agent.py").write_text(AGENT.replace("min(patience, 20)", "0.2"))
+    Path("patient.py").write_text(SYSTEM.format(patience=10**6, more=""))
+    plan = plan_for(PlanOptions("patient.py", seed=0, virtual=True))
+    pace = try_out(plan, "in-process", Path("store")).options["pace"]
+    assert pace.takeover_ns == 0
+    assert 0 < pace.waited_ns < 30 * SECOND
