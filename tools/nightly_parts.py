@@ -58,6 +58,7 @@ NIGHTLY = {
         f"{OWN_PAXOS} leaderless --floor 22",
         f"{OWN_PAXOS} leaderless --learners-only --floor 15",
         f"{OWN_PAXOS} coroutines --floor 2",
+        f"{OWN_PAXOS} threads --floor 1",
         f"{OWN_PAXOS} services --floor 9",
     ),
     # The correct programs must raise no alarm.

@@ -1,10 +1,10 @@
 """``python -m benchmarks.own_paxos GROUP``: run the default search on each Paxos of a group.
 
 `leader` has 16 mistakes in a Multi-Paxos with a leader, `leaderless` 23 in two other programs, `coroutines` 4 in one
-whose handlers overlap, and `raft` 6 in the example Raft server. A mistake counts if a rule of safety breaks within the
-budget, which includes the start and the trial. `services` has 12 mistakes above the log, in a bank on Raft and in a store
-with leases; there, any violation counts. The programs of `correct` must have no finding. The campaigns and the edited
-programs are kept in store/own-paxos/.
+whose handlers overlap, `threads` one that needs a held thread, and `raft` 6 in the example Raft server. A mistake counts
+if a rule of safety breaks within the budget, which includes the start and the trial. `services` has 12 mistakes above the
+log, in a bank on Raft and in a store with leases; there, any violation counts. The programs of `correct` must have no
+finding. The campaigns and the edited programs are kept in store/own-paxos/.
 """
 
 import shutil
@@ -50,6 +50,7 @@ def _check_options(group: str, slower: str, learners_only: bool, queued_lines: b
 @click.option("--budget", type=int, help=f"Processor seconds for each [{BUDGET_S}; correct: {CORRECT_BUDGET_S}].")
 @click.option("--learners-only", is_flag=True, help="Do not declare the acceptors' promises and votes.")
 @click.option("--queued-lines", is_flag=True, help="Send all that the Python programs print through a queue.")
+@click.option("--backend", help="Make all runs on this backend, such as `virtual` for the tracer.")
 @click.option("--floor", type=int, default=0, help="Fail if a seed finds fewer mistakes than this.")
 @click.option("--jobs", type=click.IntRange(min=1), default=1, show_default=True, help="Searches at a time.")
 def main(
@@ -60,6 +61,7 @@ def main(
     budget: int | None,
     learners_only: bool,
     queued_lines: bool,
+    backend: str | None,
     floor: int,
     jobs: int,
 ) -> None:
@@ -77,12 +79,13 @@ def main(
     for subject in subjects:
         subject.plant()
     names = [f"{subject.name}{'-queued' if queued_lines else ''}" for subject in subjects]
+    on_backend = [f"--backend={backend}"] if backend else []
     scores = []
     for seed in seeds:
         found = 0
         campaigns = [
             Campaign(
-                [*subject.options(slower), f"--seed={seed}"],
+                [*subject.options(slower), *on_backend, f"--seed={seed}"],
                 ROOT / f"store/own-paxos/{name}-{slower}-{seed}",
                 wanted=wanted,
             )

@@ -86,6 +86,7 @@ _IN_MEMORY = (
 )
 _ON_UDP = (*_IN_MEMORY, "accept_no_raise", "promise_not_saved", "vote_not_saved", "ballot_reused", "no_fsync")
 _OF_COROUTINES = ("refusal_falls_through", "commit_not_awaited", "promise_not_reloaded", "vote_applied_after_sync")
+_THREADS = "threads/system.py"
 _RAFT = "raft/system.py"
 _OF_RAFT = (
     *("term-not-persisted", "vote-without-log-check", "commit-old-term", "commit-past-new-entries"),
@@ -210,6 +211,7 @@ GROUPS = {
     "leader": [Subject(_LEADER, bug, _SIZES.get(bug)) for bug in _OF_LEADER],
     "leaderless": [*(Subject(_UDP, bug) for bug in _ON_UDP), *(Subject(_QUEUES, bug) for bug in _IN_MEMORY)],
     "coroutines": [Subject(_COROUTINES, bug) for bug in _OF_COROUTINES],
+    "threads": [Subject(_THREADS, "ballot_read_late")],
     "raft": [Subject(_RAFT, bug) for bug in _OF_RAFT],
     "services": [*_OF_BANK, *_OF_LEASES],
     "correct": [
@@ -218,6 +220,7 @@ GROUPS = {
         Subject("leader/system.py:Replay", "replay"),
         Subject("leader/system.py:OneLine", "one_line"),
         Subject(_COROUTINES, "none"),
+        Subject(_THREADS, "none"),
         Subject("nodejs/system.py", "none", runtime="node"),
         Subject(_RAFT, "none"),
         *(Subject(system, "none", edits=()) for system in (_BANK, _LEASES)),

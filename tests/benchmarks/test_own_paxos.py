@@ -10,7 +10,7 @@ from click.testing import CliRunner
 
 from benchmarks.own_paxos.__main__ import main
 from benchmarks.own_paxos.catalogue import GROUPS
-from benchmarks.own_paxos.searches import Searched
+from benchmarks.own_paxos.searches import SAFETY, Searched
 from harness.backends.probe.abilities import why_no_virtual_time
 from nemesis.plan import SECOND
 
@@ -59,3 +59,12 @@ def test_searches_run_side_by_side_and_each_result_has_its_own_name(monkeypatch)
     assert (found.split()[0], "vote/x" in found) == (subjects[0].name, True)
     assert (missed.split()[0], "vote/x" in missed) == (subjects[1].name, False)
     assert ("1 of 2" in total, result.exit_code) == (True, 1)
+
+
+@pytest.mark.nightly
+@pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")
+def test_search_finds_the_mistake_that_needs_a_held_thread(tmp_path):
+    options = [*GROUPS["threads"][0].options(), "--runs=200", "--fail-fast", "--shrink-for=0", "--no-explain", "--json"]
+    command = [sys.executable, "-m", "harness", "simulate", "--seed=0", "--jobs=1", f"--store={tmp_path}", *options]
+    result = json.loads(subprocess.run(command, check=False, capture_output=True, timeout=1200).stdout)
+    assert [finding["rule"].startswith(SAFETY) for finding in result["findings"]] == [True]

@@ -60,11 +60,26 @@ def held_thread(program: Program, draw: Draw) -> list[Fault]:
     """An episode that holds the thread which takes a step or sends a message, while the rest of its node goes on."""
     if "stall" not in program.model.kinds:
         return []
-    sends = [nth(between(draw, 1, SENDS), any_send(program))] * 2
-    trigger = choice(draw, [*steps_of(program), *sends])
-    scenario, stage = choice(draw, list(_holds(program, trigger, draw)))
-    within_ns = program.scale.patience_ns
-    return [replace(fault, stage=1, within_ns=within_ns, scenario=scenario) for fault in stage]
+    trigger, lead_in = choice(draw, list(_moments(program, draw)))
+    scenario, hold = choice(draw, list(_holds(program, trigger, draw)))
+    stages = enumerate(filter(None, (lead_in, hold)), 1)
+    numbered = (replace(fault, stage=number) for number, stage in stages for fault in stage)
+    return [replace(fault, within_ns=program.scale.patience_ns, scenario=scenario) for fault in numbered]
+
+
+def _moments(program: Program, draw: Draw) -> Iterator[tuple[str, Stage]]:
+    """The trigger of a hold, and the stage that must come before it, if any.
+
+    A step is mostly printed under a lock, so a hold there stops the whole node. The next message mostly begins a
+    broadcast outside that lock. Other messages are mostly replies and heartbeats.
+    """
+    steps = steps_of(program)
+    yield from ((step, []) for step in steps)
+    yield nth(between(draw, 1, SENDS), any_send(program)), []
+    if not program.model.is_one_program:
+        scale = program.scale
+        until_sent = StageFaults(program, draw).slow_links(steps[0], SENT, scale.reaction_ns, scale.patience_ns)
+        yield from [(SENT, until_sent)] * 2
 
 
 def _holds(program: Program, trigger: str, draw: Draw) -> Iterator[tuple[str, Stage]]:
