@@ -402,6 +402,8 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     """Each restart of a node counts as so many further calls towards `max_calls`."""
     closing_ns: int = 0
     """At this time, or at `max_calls`, skip to the episodes whose `scenario` begins with `closing: `. 0: no such time."""
+    usual_end_ns: int = 0
+    """The faults end at this time, or at `max_calls`, once a tenth of the values have been learned. 0: no such time."""
     outlasts_episodes: bool = False
     """The load goes on when the plan's episodes are over. A search sets it if you give `--duration`."""
 

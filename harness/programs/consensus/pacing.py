@@ -98,7 +98,7 @@ def _with_limits(plan: Plan, scale: TimeScale, waits: Sequence[Wait]) -> Plan:
         else:
             faults.append(fault)
     duration_ns = plan.duration_ns + sum(added_ns.values())
-    virtual = replace(plan.virtual, closing_ns=0)
+    virtual = replace(plan.virtual, closing_ns=0, usual_end_ns=0)
     return with_patience(replace(plan, faults=tuple(faults), duration_ns=duration_ns, virtual=virtual), scale)
 
 

@@ -49,7 +49,10 @@ CALM_POLL_NS = 500 * MILLISECOND
 RUN_CALLS = 40_000
 """The load of a search's run ends when it has cost this many system calls, unless you have set its duration."""
 FIRST_RUN_CALLS = 12_000
+"""Shorter runs play fewer episodes in the same time, since each pays for a start and a recovery."""
 MORE_CALLS_PER_RUN = 3_000
+LEAST_OVERTIME_NS = 20 * SECOND
+"""A limit for ``running/overtime.py``, whose values come slowly even for a fast program."""
 OPERATIONS_PER_VALUE = 2
 """About half of a workload's operations are reads."""
 RARE_BELOW = 3
@@ -202,16 +205,7 @@ def _search_plan(plan: Plan, model: FaultModel, asked: PlanOptions) -> Plan:
         closing=closing,
     )
     faults = search.search_faults(run)
-    if asked.duration_ns:
-        closing_ns = max(duration_ns // 2, duration_ns - closing.time_ns(scale))
-    else:  # the load ends with the last episode, so this is only a limit
-        closing_ns = duration_ns
-        duration_ns += closing.time_ns(scale)
-    virtual = replace(plan.virtual, poll_ns=scale.poll_ns, max_calls=0 if asked.duration_ns else _max_calls(progress))
-    if closing.episodes:
-        virtual = replace(virtual, closing_ns=closing_ns)
-    virtual = replace(virtual, outlasts_episodes=bool(asked.duration_ns))
-    plan = with_start_cost(replace(plan, duration_ns=duration_ns, faults=faults, virtual=virtual))
+    plan = with_start_cost(_with_limits(replace(plan, faults=faults), run))
     if not faults:
         return plan
     if program.has_clients:
@@ -220,6 +214,24 @@ def _search_plan(plan: Plan, model: FaultModel, asked: PlanOptions) -> Plan:
         plan = replace(plan, workload=replace(plan.workload, operations=load.values))
     plan = _with_competing_load(plan, asked.clients, asked.rate or load.rate, offers_again=circumstances.offers_again)
     return replace(plan, workload=replace(plan.workload, warms_up=circumstances.warms_up))
+
+
+def _with_limits(plan: Plan, run: Run) -> Plan:
+    """Unless the user has set its duration, the load ends with the last episode, or when it has cost enough."""
+    scale = run.program.scale
+    virtual = replace(plan.virtual, poll_ns=scale.poll_ns, outlasts_episodes=run.is_duration_fixed)
+    duration_ns = closing_ns = run.duration_ns
+    if run.is_duration_fixed:
+        closing_ns = max(duration_ns // 2, duration_ns - run.closing.time_ns(scale))
+    else:
+        duration_ns += run.closing.time_ns(scale)
+    if run.closing.episodes:
+        virtual = replace(virtual, closing_ns=closing_ns)
+    if run.circumstances.is_dense and not run.program.has_clients:
+        virtual = replace(virtual, usual_end_ns=duration_ns)
+        duration_ns += max(scale.duration_ns, LEAST_OVERTIME_NS)
+    virtual = replace(virtual, max_calls=0 if run.is_duration_fixed else _max_calls(run.progress))
+    return replace(plan, duration_ns=duration_ns, virtual=virtual)
 
 
 def _narrowed(program: Program, progress: Progress, avoided: Collection[str]) -> Program:

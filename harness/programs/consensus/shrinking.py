@@ -112,9 +112,8 @@ def _with_repeated_episodes(plan: Plan) -> Plan:
         if fault.episode
     ]
     duration_ns = max(plan.duration_ns, SHORT_NS) * len(repeats)
-    return replace(
-        plan, faults=(*once, *repeated), duration_ns=duration_ns, virtual=replace(plan.virtual, closing_ns=0)
-    )
+    virtual = replace(plan.virtual, closing_ns=0, usual_end_ns=0)
+    return replace(plan, faults=(*once, *repeated), duration_ns=duration_ns, virtual=virtual)
 
 
 def with_time_to_fail(variation: Plan) -> Plan:

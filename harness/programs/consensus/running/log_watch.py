@@ -30,6 +30,7 @@ from harness.programs.consensus.running.floods import (
     Traffic,
 )
 from harness.programs.consensus.running.members import Members
+from harness.programs.consensus.running.overtime import Overtime
 from harness.programs.consensus.system import CATCH_UP, NOTE, PROGRESS, Declaration, load_hook
 from harness.programs.consensus.trial import pace
 from harness.record.rows import FaultEvent
@@ -122,6 +123,7 @@ class LogWatch:
         self.probing_ns = probing_ns(run.plan, len(client_nodes(self._system, self._cluster)))
         self.early_violation = EarlyViolation(run, self._load_calls)
         self._floods = Floods(run.plan.settle_ns, self._count_decisions)
+        self._overtime = Overtime(run, self.case)
         self._marked_messages = 0
         self._is_flooded = False
         if run.is_deterministic and run.plan.pace and run.plan.virtual.max_calls:
@@ -233,22 +235,20 @@ class LogWatch:
             return False
         self._polled_grid = grid
         self.avoid_dead_nodes()
-        is_spent = self._is_spent()
+        cost = self._cost()
+        is_spent = self._overtime.ends_faults(cost) if virtual.usual_end_ns else 0 < virtual.max_calls < cost
         is_late = 0 < virtual.closing_ns <= self._backend.now_ns()
         if (is_spent or is_late) and scheduler.skip_to_closing():
             is_spent = False
         return len(self._gone) == len(self._run.names) or is_spent or self.early_violation.ends_faults()
 
-    def _is_spent(self) -> bool:
+    def _cost(self) -> int:
         """The wait for the first value is free, or a slow election would leave nothing for the faults."""
         plan = self._run.plan
-        if not plan.virtual.max_calls:
-            return False
         calls = self._load_calls()
         if plan.pace and self._backend.now_ns() < plan.pace.start_ns:
             self._calls_of_first_election = calls
-        cost = calls - self._calls_of_first_election + self._restarts * plan.virtual.restart_calls
-        return cost > plan.virtual.max_calls
+        return calls - self._calls_of_first_election + self._restarts * plan.virtual.restart_calls
 
     def _look_for_flood(self) -> None:
         """Ends the run with an exception if one outlasts the faults."""

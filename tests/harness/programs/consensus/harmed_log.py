@@ -2,6 +2,7 @@
 
 The harm begins at the third entry. "elects for N s" refuses all values until then, and "silent" prints nothing.
 "floods for N hops" bounces messages between two nodes, and refuses all values meanwhile.
+"drops N values" takes that many without deciding them.
 """
 
 import os
@@ -20,6 +21,7 @@ log = ["no-op"]
 printed = 0
 BOUNCING_MESSAGES = 20
 bouncing = 0
+to_drop = int(harm.split()[1]) if harm.startswith("drops") else 0
 
 
 def show(instance):
@@ -52,6 +54,9 @@ while True:
     kind, *words = message.decode().split()
     if kind == "value" and is_refusing():
         sock.sendto(b"no", sender)
+    elif kind == "value" and to_drop:
+        to_drop -= 1
+        sock.sendto(b"ok", sender)
     elif kind == "value":
         assert harm != "crashes at the first value"
         log += words

@@ -3,7 +3,9 @@
 import pytest
 
 from harness.runs.system_plan import PlanOptions, plan_for
-from nemesis.plan import MILLISECOND, Pace
+from nemesis.plan import MILLISECOND, SECOND, Pace
+from nemesis.strategies.explored import Progress, ThisCampaign
+from tests.harness.programs.consensus.harmed_system import harmed_system
 from tests.harness.programs.consensus.test_agents import write_system
 
 
@@ -15,3 +17,16 @@ def test_only_datagrams_are_lost_or_duplicated(tmp_path, monkeypatch, streams_on
     plans = (plan_for(PlanOptions("system.py", seed=seed, virtual=True, pace=pace)) for seed in range(4))
     kinds = {fault.kind for plan in plans for fault in plan.faults}
     assert kinds.isdisjoint({"drop", "duplicate"}) == streams_only
+
+
+def plan_of_run(folder, number):
+    progress = Progress(runs=number, campaign=ThisCampaign(owed=()))
+    system = harmed_system(folder, "none", "submit", 3)
+    pace = Pace(start_ns=MILLISECOND, latency_ns=MILLISECOND, takeover_ns=700 * MILLISECOND)
+    return plan_for(PlanOptions(system, seed=number, virtual=True, pace=pace, progress=progress))
+
+
+def test_only_a_dense_load_has_room_for_overtime(tmp_path):
+    dense, usual = plan_of_run(tmp_path, 1), plan_of_run(tmp_path, 5)
+    assert 0 < dense.virtual.usual_end_ns <= dense.duration_ns - 20 * SECOND
+    assert usual.virtual.usual_end_ns == 0
