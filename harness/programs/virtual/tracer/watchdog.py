@@ -28,6 +28,8 @@ from harness.programs.virtual.runtimes.record import Runtimes
 from harness.text.times import planned_span, span
 
 TICK_S = 0.02
+TICKS_PER_HEARTBEAT = 5
+"""A tracer that waits for a busy processor misses most ticks, and the harness must not take it for hung."""
 MAX_COMPUTE_S = 5.0
 """Processor time that a thread may use between two system calls, or half of ``virtual.processor_s`` if that is more."""
 MAX_COMPUTE_AFTER_LOOP_S = 1.0
@@ -100,7 +102,7 @@ class Watchdog:
         self._spins: defaultdict[Thread, deque[int]] = defaultdict(lambda: deque(maxlen=MAX_SPINS))
 
     def start(self, heartbeats: int, now_ns: Callable[[], int]) -> None:
-        """``heartbeats``: a pipe that gets a byte each second in which a thread runs or virtual time passes."""
+        """``heartbeats``: a pipe that gets bytes for as long as a thread runs or virtual time passes."""
         self._heartbeats = heartbeats
         self._now_ns = now_ns
         self._beat_ns = 0
@@ -118,8 +120,8 @@ class Watchdog:
 
     def _on_tick(self, *_: object) -> None:
         self._ticks += 1
-        is_full_second = self._ticks % round(1 / TICK_S) == 0
-        if is_full_second and (self.running is not None or self._now_ns() != self._beat_ns):
+        is_due = self._ticks % TICKS_PER_HEARTBEAT == 0
+        if is_due and (self.running is not None or self._now_ns() != self._beat_ns):
             self._beat_ns = self._now_ns()
             with suppress(OSError):
                 os.write(self._heartbeats, b"!")
