@@ -136,7 +136,7 @@ class GreenletScheduler(Scheduler):
         for thread in cpu.turns:
             starting = thread
             while starting:
-                starting = starting.take_turn()
+                starting = starting.begin_turn().switch()  # it returns any new thread that must start next
 
 
 class Process(tracee.Process):
@@ -243,12 +243,12 @@ class Thread(tracee.Thread):
 
     # -- turns
 
-    def take_turn(self) -> Any:
-        """In the hub, it returns any new thread that must start next."""
+    def begin_turn(self) -> greenlet:
+        """The caller switches to the result, since a switch costs more with each frame on the stack."""
         cpu.thread = self
         if self.interpreter is not Active.interpreter:
             self.interpreter.activate()
-        return self.greenlet.switch()
+        return self.greenlet
 
     def end_turn(self) -> None:
         """CPython keeps asyncio's loop and task with the real thread, so each greenlet takes its own away."""
@@ -265,7 +265,7 @@ class Thread(tracee.Thread):
             hooks = sys.get_asyncgen_hooks()
             asyncio._set_running_loop(None)
         if following is not None and following.greenlet:
-            following.take_turn()
+            following.begin_turn().switch()
         else:  # a new greenlet would build on the stack of the one that starts it
             cpu.hub.switch(following)
         if asyncio and loop is not None:

@@ -25,6 +25,8 @@ _FUTEX = NUMBERS["futex"]
 
 class FileIO(_io._RawIOBase):
     _fd = -1
+    closed = True
+    """It is no property, because the buffers read it several times for each write."""
 
     def __init__(
         self, file: Any, mode: str = "r", closefd: bool = True, opener: Callable[[Any, int], int] | None = None
@@ -44,14 +46,11 @@ class FileIO(_io._RawIOBase):
         fd = file if isinstance(file, int) else opener(self.name, flags)
         opened = cpu.thread.process.file(fd)
         self._fd = fd
+        self.closed = False
         if stat.S_ISDIR(opened.status().st_mode):
             raise OSError(errno.EISDIR, os.strerror(errno.EISDIR), self.name)
         if letter == "a" and not opened.can_be_polled:
             opened.move(0, os.SEEK_END)
-
-    @property
-    def closed(self) -> bool:
-        return self._fd < 0
 
     def fileno(self) -> int:
         if self._fd < 0:
@@ -60,6 +59,7 @@ class FileIO(_io._RawIOBase):
 
     def close(self) -> None:
         fd, self._fd = self._fd, -1
+        self.closed = True
         if fd >= 0 and self.closefd and self._interpreter is Active.interpreter:
             descriptors.close(fd)
 
