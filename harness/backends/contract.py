@@ -12,10 +12,11 @@ Rules
   reported as a failure of the system under test.
 """
 
+import math
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping
 from pathlib import Path
-from typing import Any, Protocol, Self, runtime_checkable
+from typing import Any, NamedTuple, Protocol, Self, runtime_checkable
 
 import msgspec
 
@@ -52,6 +53,13 @@ class NeedsTracer(CannotRun):
 
 class RunDisturbed(Disturbed, EndsTheRun):
     """The backend knows that something outside has interfered with the run, which cannot continue."""
+
+
+class Lull(NamedTuple):
+    """In virtual time: the harness would do nothing at a poll before that time, and before so many system calls."""
+
+    until_ns: float = math.inf
+    calls: float = math.inf
 
 
 class WatchedEvent(msgspec.Struct, frozen=True):

@@ -340,6 +340,8 @@ class Run:
         """Whether something outside has certainly interfered with the run."""
         self._is_over = False
         """Whether the backend can do no more, so that the remaining phases are skipped."""
+        self.is_sleeping = False
+        """Whether it waits only for time to pass."""
         self._fault_rows = faults
         self._case: Case | None = None
         self._case_ns = 0
@@ -640,7 +642,11 @@ class Run:
         return not verification.failed
 
     def sleep(self, duration_ns: int) -> None:
-        self.wait_until(lambda: False, duration_ns)
+        self.is_sleeping = True
+        try:
+            self.wait_until(lambda: False, duration_ns)
+        finally:
+            self.is_sleeping = False
 
     def step(self, longest_ns: int) -> None:
         """Let time pass until the next event, for at most ``longest_ns``."""

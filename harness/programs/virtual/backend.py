@@ -21,7 +21,15 @@ from typing import Any, Self
 import msgspec
 import psutil
 
-from harness.backends.contract import BackendError, BlackBoxBackend, LimitReached, Note, RunDisturbed, WatchedEvent
+from harness.backends.contract import (
+    BackendError,
+    BlackBoxBackend,
+    LimitReached,
+    Lull,
+    Note,
+    RunDisturbed,
+    WatchedEvent,
+)
 from harness.backends.isolation.leftovers import sanitize
 from harness.backends.isolation.network import node_address
 from harness.backends.isolation.written_files import written_files
@@ -80,6 +88,7 @@ lazy from harness.programs.virtual.crash_images import DiskImage, Situation
 lazy from harness.programs.virtual.stacks.reader import StackReader
 
 GRID_NS = 50 * MILLISECOND
+LONGEST_LULL_POLLS = 20
 
 
 class VirtualBackend:
@@ -102,6 +111,10 @@ class VirtualBackend:
         """The kinds of event that triggers wait for."""
         self._printed_steps: list[PrintedStep] = []
         self._step_waits: Callable[[], tuple[StepWait, ...]] = tuple
+        self.lull: Callable[[], Lull | None] = lambda: None
+        """Set it only if nothing depends on the time at which the clients' reports are read."""
+        self.skipped_poll_ns = 0
+        """The latest poll that a lull has left out, on the record's clock."""
         self.marked_messages = 0
         """The messages between nodes under load, if the plan limits its cost. A step ends whenever this count grows."""
 
@@ -437,18 +450,29 @@ class VirtualBackend:
 
     def step(self, longest_ns: int) -> None:
         """Run the programs for at most this long. Returns early after a watched event, an exit, or a poll."""
-        self._step(self._simulation.run, longest_ns)
+        lull = self.lull()
+        grid_ns = self._grid_ns()
+        if lull is None or self._has_new_logged_leader:
+            self._step(self._simulation.run, longest_ns)
+            return
+        lull_ns = min(lull.until_ns - self.now_ns(), LONGEST_LULL_POLLS * grid_ns)
+        run = partial(self._simulation.run_past_polls, grid_ns=grid_ns, calls=lull.calls)
+        self.skipped_poll_ns = self._step(run, longest_ns, max(0, int(lull_ns) - 1)) or self.skipped_poll_ns
+
+    def _grid_ns(self) -> int:
+        return (self._load_started and self.plan.virtual.poll_ns) or GRID_NS
 
     def step_with_images(self, longest_ns: int) -> list[Situation]:
         """Also returns the new situations; see ``imaging``."""
         return self._step(self._simulation.run_with_images, longest_ns)
 
     def _step[Result](
-        self, run: Callable[[int, frozenset[str], tuple[StepWait, ...]], Result], longest_ns: int
+        self, run: Callable[[int, frozenset[str], tuple[StepWait, ...]], Result], longest_ns: int, lull_ns: int = 0
     ) -> Result:
-        grid_ns = (self._load_started and self.plan.virtual.poll_ns) or GRID_NS
-        next_poll_ns = self._tracer_ns - self._tracer_ns % grid_ns + grid_ns
-        until_ns = min(self._tracer_ns + longest_ns, next_poll_ns)
+        """It need not stop at the polls within ``lull_ns``."""
+        grid_ns = self._grid_ns()
+        next_poll_ns = (self._tracer_ns // grid_ns + 1) * grid_ns
+        until_ns = min(self._tracer_ns + longest_ns, ((self._tracer_ns + lull_ns) // grid_ns + 1) * grid_ns)
         stop_ns = self._inspection.stop_at_ns
         if self._load_started and stop_ns is not None:
             if self.now_ns() >= stop_ns:
@@ -470,7 +494,7 @@ class VirtualBackend:
         until_ns = self._tracer_ns + int(timeout_s * SECOND)
         watched, self._watched = self._watched, frozenset()
         while not done() and self._tracer_ns < until_ns:
-            self.step(until_ns - self._tracer_ns)
+            self._step(self._simulation.run, until_ns - self._tracer_ns)
         self._watched = watched
         return done()
 

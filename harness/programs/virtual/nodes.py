@@ -124,6 +124,7 @@ class MachineControl:
         self.has_looped = False
         """Whether it was killed in an endless loop. It then stays down, since each further loop would take seconds."""
         self.conditions = Conditions()
+        self._has_had_disk_fault = False
         """The active faults of its disk."""
         self.named_files: dict[str, None] = {}
         """Files that the node's commands name, such as scripts."""
@@ -223,7 +224,7 @@ class MachineControl:
         self._simulation.start(self.number, program)
 
     def _disk_errors(self) -> int:
-        return injected_errors(self._simulation.disk_counts(self.number))
+        return injected_errors(self._simulation.disk_counts(self.number)) if self._has_had_disk_fault else 0
 
     def _is_missing(self, executable: str, search_path: str) -> bool:
         is_relative = "/" in executable and not executable.startswith("/")
@@ -252,6 +253,7 @@ class MachineControl:
     def disk_fault(self, fault: int, kind: str, params: dict[str, Parameter], seed: int) -> Evidence:
         steps = steps_as(kind, DiskSteps)
         if isinstance(steps, DiskCondition):
+            self._has_had_disk_fault = True
             self.conditions.add(fault, steps, params)
             self._apply_condition(steps.operation)
             if params.get("calls", ALL_CALLS) != ALL_CALLS:

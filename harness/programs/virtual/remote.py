@@ -90,6 +90,7 @@ class RemoteSimulation(Remote["TracedSimulation"]):
 
     # Time
     run = Forwarded(lambda: TracedSimulation.run)
+    run_past_polls = Forwarded(lambda: TracedSimulation.run_past_polls)
     run_with_images = Forwarded(lambda: TracedSimulation.run_with_images)
     start_clock = Forwarded(lambda: TracedSimulation.start_clock)
     reseed = Forwarded(lambda: TracedSimulation.reseed)

@@ -11,6 +11,7 @@ import math
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
+from harness.backends.contract import Lull
 from harness.checkers.case import Case
 from harness.programs.checks.crashes import SAME_CRASH_NS
 from harness.programs.consensus.checkers import so_far
@@ -44,6 +45,13 @@ class EarlyViolation:
 
     def ends_faults(self) -> bool:
         return self._run.ends_early and any(self._look(look) for look in self._due_looks())
+
+    def next_look(self) -> Lull:
+        """During the faults. The calls are those of the load."""
+        if not self._run.ends_early:
+            return Lull()
+        looks = (self._for_crashes, self._for_others)
+        return Lull(min(look.due_ns for look in looks), min(look.due_calls for look in looks))
 
     def faults_have_ended(self) -> None:
         """A healthy run is over before its next look at anything but crashes."""

@@ -4,11 +4,12 @@ It starts the roles in order, hands the printed steps to the scheduler, and at t
 """
 
 import re
+from collections.abc import Callable
 from typing import Protocol, cast
 
 import msgspec
 
-from harness.backends.contract import BlackBoxBackend, LimitReached
+from harness.backends.contract import BlackBoxBackend, LimitReached, Lull
 from harness.checkers.case import Case
 from harness.errors import UserError
 from harness.host import procfs
@@ -67,6 +68,8 @@ MAX_WAIT_CALLS = 120_000
 
 class CountsCalls(Protocol):
     marked_messages: int
+    lull: Callable[[], Lull | None]
+    skipped_poll_ns: int
 
     def calls_so_far(self) -> int: ...
 
@@ -230,8 +233,10 @@ class LogWatch:
             return True
         if scheduler.seems_stuck or (scheduler.is_finished() and not virtual.outlasts_episodes):
             return True
-        grid = self._backend.record_ns() // (virtual.poll_ns or GRID_NS)
-        if grid == self._polled_grid:
+        grid_ns = virtual.poll_ns or GRID_NS
+        grid = self._backend.record_ns() // grid_ns
+        skipped_ns = cast(CountsCalls, self._backend).skipped_poll_ns if self._run.is_deterministic else None
+        if grid == self._polled_grid or grid * grid_ns == skipped_ns:
             return False
         self._polled_grid = grid
         self.avoid_dead_nodes()
@@ -241,6 +246,24 @@ class LogWatch:
         if (is_spent or is_late) and scheduler.skip_to_closing():
             is_spent = False
         return len(self._gone) == len(self._run.names) or is_spent or self.early_violation.ends_faults()
+
+    def skip_idle_polls(self) -> None:
+        """Each poll interrupts the programs. Call this if the clients' reports do not matter during the load."""
+        cast(CountsCalls, self._backend).lull = self._lull
+
+    def _lull(self) -> Lull | None:
+        """For how long ``should_end_early`` would find nothing to do."""
+        run, virtual, scheduler = self._run, self._run.plan.virtual, self._run.scheduler
+        if run.phase != "torture":
+            return Lull() if run.is_sleeping else None
+        is_electing = run.plan.pace and self._backend.now_ns() < run.plan.pace.start_ns
+        if is_electing or scheduler.seems_stuck or scheduler.is_finished() or scheduler.nodes.gone() - self._gone:
+            return None
+        until_ns, calls = self.early_violation.next_look()
+        until_ns = min([until_ns, *filter(None, (virtual.usual_end_ns, virtual.closing_ns))])
+        if virtual.max_calls:
+            calls = min(calls, virtual.max_calls - self._cost() + self._load_calls())
+        return Lull(until_ns, calls + self._calls_before_load)
 
     def _cost(self) -> int:
         """The wait for the first value is free, or a slow election would leave nothing for the faults."""

@@ -79,6 +79,8 @@ class ConsensusProcedure:
         lifecycle.start_backend()
         log.follow_steps()
         lifecycle.start_clients(KIND_NAME)
+        if run.is_deterministic and not defines_digest(self._system) and not self._system.actions:
+            log.skip_idle_polls()
         log.start_roles()
         Forming(run, self._backend, self._set_up).inject_faults()
         # A program that makes its own values begins at once, and so must the faults.

@@ -203,6 +203,25 @@ class Simulation(ABC):
             self.step_finder.wait_for(step_waits)
         self._run_until(until_ns)
 
+    def run_past_polls(
+        self, until_ns: int, watched: frozenset[str], step_waits: tuple[StepWait, ...], grid_ns: int, calls: float
+    ) -> int:
+        """Also stop at a multiple of ``grid_ns`` if there is news, or once there have been so many ``calls``.
+
+        Returns the last multiple at which it has not stopped, or 0.
+        """
+        scheduler = self.scheduler
+        skipped_ns = 0
+        poll_ns = scheduler.now - scheduler.now % grid_ns + grid_ns
+        self.run(min(until_ns, poll_ns), watched, step_waits)
+        while scheduler.now < until_ns and not self._has_news() and self.calls_so_far() < calls:
+            skipped_ns = scheduler.now - scheduler.now % grid_ns
+            self._run_until(min(until_ns, skipped_ns + grid_ns))
+        return skipped_ns
+
+    def _has_news(self) -> bool:
+        return bool(self.scheduler.events or self.logged or self.accidents or self.child_ends.has_news)
+
     @abstractmethod
     def _run_until(self, until_ns: int) -> None: ...
 

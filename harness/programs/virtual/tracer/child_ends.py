@@ -48,6 +48,10 @@ class ChildEnds:
             ended = ChildEnded(machine.number, process.program, process.pid, code, *life_ns, process.has_received)
             self._ended.append(ended)
 
+    @property
+    def has_news(self) -> bool:
+        return bool(self._ended)
+
     def take(self) -> tuple[ChildEnded | ThreadEnded, ...]:
         ended, self._ended = self._ended, []
         return tuple(ended)
