@@ -114,9 +114,6 @@ def _users_line(innermost: FrameType) -> str:
 class _NoDescriptors:
     """In place of the scheduler's epoll instance. Each file wakes its own waiters."""
 
-    poll = None
-    """The scheduler polls only while it watches a descriptor."""
-
     @staticmethod
     def modify(fd: int, events: int) -> None:
         pass

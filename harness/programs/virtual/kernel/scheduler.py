@@ -130,7 +130,7 @@ class Scheduler:
         for thread in self._turns(until_ns):
             next(thread.coroutine, None)
 
-    def _turns(self, until_ns: int) -> Generator[Thread]:  # noqa: C901
+    def _turns(self, until_ns: int) -> Generator[Thread]:
         """Fires the timers, and yields each thread that gets a turn.
 
         This loop runs once per turn, so it uses local variables and is not split into methods.
@@ -139,7 +139,6 @@ class Scheduler:
         runnable = self.runnable
         events = self.events
         draw = self._draw
-        poll = self.ready.poll
         on_ready = self.on_ready
         activity = self.activity
         pop = heapq.heappop
@@ -147,39 +146,45 @@ class Scheduler:
         suspended, self.suspended = self.suspended, None
         if suspended and suspended.alive and not suspended.machine.holds.park_if_held(suspended, new_turn=False):
             yield suspended
-        skip_poll = False
+        must_poll = True
         while not events and self.now < until_ns:
             # 1. Handle the descriptors that the last turn or timer has made ready.
-            ready = poll(0, 256) if on_ready and not skip_poll else ()
-            if ready:
-                for fd, epoll_events in ready:
-                    if fd in on_ready:
-                        on_ready[fd](epoll_events)
-                if not runnable:
-                    continue  # an action may have made another descriptor ready
-            skip_poll = False
-            if not runnable and activity is not None and activity.may_rest:
-                activity.cluster_waits()
-            if runnable and not (timers and timers[0][_TIME] <= self.now):
+            if on_ready and must_poll and (must_poll := self._handle_ready()) and not runnable:
+                continue  # an action may have made another descriptor ready
+            if not runnable:
+                if activity is not None and activity.may_rest:
+                    activity.cluster_waits()
+            elif not timers or timers[0][_TIME] > self.now:
                 # 2. Unless a timer is due, give a random thread a turn.
                 chosen = int(draw() * len(runnable)) if len(runnable) > 1 else 0
                 thread = self.running = runnable.pop(chosen)
-                if thread.alive and not (thread.machine.holds.active and thread.machine.holds.park_if_held(thread)):
+                holds = thread.machine.holds
+                if thread.alive and not (holds.active and holds.park_if_held(thread)):
                     yield thread
-            elif timers and timers[0][_TIME] < until_ns:
-                # 3. Otherwise fire the earliest timer.
-                time_ns, _, action, arguments = pop(timers)
-                if time_ns > self.now:
-                    self.now = time_ns
-                if action is not None:
-                    action(*arguments)
-                    continue
-                thread, wait_count = arguments
-                if thread.wait_count == wait_count:
-                    self.wake(thread)
-                skip_poll = not ready  # a timeout touches no descriptor, so the next poll would be empty too
-            else:
+                must_poll = True
+                continue
+            if not timers or timers[0][_TIME] >= until_ns:
                 self.now = until_ns
+                return
+            # 3. Otherwise fire the earliest timer.
+            time_ns, _, action, arguments = pop(timers)
+            if time_ns > self.now:
+                self.now = time_ns
+            if action is not None:
+                action(*arguments)
+                must_poll = True
+                continue
+            thread, wait_count = arguments  # a timeout touches no descriptor, so the next poll would be empty too
+            if thread.wait_count == wait_count:
+                self.wake(thread)
+
+    def _handle_ready(self) -> bool:
+        """Returns whether any descriptor was ready."""
+        ready = self.ready.poll(0, 256)
+        for fd, epoll_events in ready:
+            if fd in self.on_ready:
+                self.on_ready[fd](epoll_events)
+        return bool(ready)
 
     def _drop_stale_timers(self) -> None:
         """Drop the timers of waits that have already ended. With long timeouts, they would otherwise pile up."""

@@ -1,12 +1,10 @@
 """Records the file of ``harness/record/activity.py``. It only looks at the tracer's state, so a run is the same without it."""
 
-from collections import Counter
-from itertools import starmap
 from pathlib import Path
 
 from harness.programs.virtual.calls import futexes
 from harness.programs.virtual.kernel.descriptors import PlainFile, Result
-from harness.programs.virtual.kernel.machine import Machine
+from harness.programs.virtual.kernel.scheduler import Scheduler
 from harness.programs.virtual.kernel.streams import KernelSocket, Stream
 from harness.programs.virtual.kernel.tracee import Process, Thread, signed
 from harness.programs.virtual.kernel.x86_64 import NUMBERS
@@ -30,32 +28,51 @@ _EPOLL_WAITS = _numbers("epoll_wait epoll_pwait")
 _FUTEX = NUMBERS["futex"]
 _MAY_SLEEP = _SLEEPS | _SELECTS | {_FUTEX}
 _WAKES = (futexes.WAKE, futexes.WAKE_BITSET, futexes.WAKE_OP)
-_WAITS = frozenset({Act.WAIT, Act.TIMED_WAIT, Act.SLEEP})
 _LOCAL_CHANNELS = (Stream, KernelSocket)
 _WHOLE_PROCESS = 0
-_BUFFERED_ROWS = 200
+_pack = ROW.pack
+
+
+class _State:
+    """What is known about one process."""
+
+    __slots__ = ("act", "is_active", "is_recorded", "node", "pid", "requests", "tid")
+
+    def __init__(self, process: Process) -> None:
+        self.is_recorded = process.machine.is_node and not process.from_hook
+        self.node = process.machine.number
+        self.pid = process.pid
+        self.tid = _WHOLE_PROCESS
+        self.act: Act | None = None
+        """The thread and the act of its latest row."""
+        self.is_active = False
+        """Whether it has done something since its last rest."""
+        self.requests = 0
+        """Its asynchronous writes and syncs that are under way."""
+
+
+class _States(dict[Process, _State]):
+    def __missing__(self, process: Process) -> _State:
+        state = self[process] = _State(process)
+        return state
 
 
 class ActivityRecorder:
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, scheduler: Scheduler) -> None:
         self._file = (directory / FILE).open("wb")
-        self._rows: list[tuple[int, int, int, int, int]] = []
-        self._last_rows: dict[Process, tuple[int, Act]] = {}
+        self._scheduler = scheduler
+        self._states = _States()
         self._followed: dict[Thread, Act] = {}
         """The threads that have printed or received -> what they did last."""
         self._selected: dict[Thread, int] = {}
         """The threads that are in ``select`` -> its number of descriptors."""
-        self._requests: Counter[Process] = Counter()
-        """The asynchronous writes and syncs that are under way."""
-        self._active: set[Process] = set()
-        self._active_nodes: set[Machine] = set()
-        """These have done something since their last rest."""
+        self._active_nodes: set[int] = set()
         self.may_rest: dict[Process, None] = {}
 
     def printed(self, thread: Thread) -> None:
         if thread.machine.is_node:
             self._followed[thread] = Act.PRINT
-            self._last_rows.pop(thread.process, None)  # each line needs its row
+            self._states[thread.process].act = None  # each line needs its row
             self.add(thread, Act.PRINT)
 
     def call_begins(self, thread: Thread, first_argument: int) -> None:
@@ -87,15 +104,16 @@ class ActivityRecorder:
             self.add(thread, Act.SYNC)
 
     def request_begins(self, process: Process, *, stores: bool, syncs: bool) -> None:
-        self._requests[process] += 1
+        self._states[process].requests += 1
         if stores:
             self._add_in_background(process, Act.STORE)
         if syncs:
             self._add_in_background(process, Act.SYNC)
 
     def request_ends(self, process: Process) -> None:
-        self._requests[process] -= 1
-        if process in self._active:
+        state = self._states[process]
+        state.requests -= 1
+        if state.is_active:
             self.may_rest[process] = None
 
     def sent(self, thread: Thread) -> None:
@@ -133,8 +151,9 @@ class ActivityRecorder:
         act = Act.WAIT if thread.deadline is None else Act.TIMED_WAIT
         if thread.syscall in _MAY_SLEEP and thread.deadline is not None and self._sleeps(thread):
             act = Act.SLEEP
-        if act is not previous:
-            self.add(thread, act)
+        if act is not previous and (state := self._states[thread.process]).is_recorded:
+            self._followed[thread] = act
+            self._write(state, thread.tid, act)
 
     def _sleeps(self, thread: Thread) -> bool:
         if thread.syscall in _SELECTS:
@@ -143,61 +162,56 @@ class ActivityRecorder:
 
     def cluster_waits(self) -> None:
         """No thread can run, so each that had something to read has been woken."""
-        resting = [process for process in self.may_rest if self._is_at_rest(process)]
+        resting = list(filter(self._is_at_rest, self.may_rest))
         self.may_rest.clear()
         for process in resting:
-            if process in self._active:
-                self._active.remove(process)
-                self._write(process, _WHOLE_PROCESS, Act.REST)
+            state = self._states[process]
+            if state.is_active:
+                state.is_active = False
+                self._write(state, _WHOLE_PROCESS, Act.REST)
         for process in resting:
             machine = process.machine
-            if machine not in self._active_nodes or not process.threads:
+            if machine.number not in self._active_nodes or not process.threads:
                 continue
             if len(machine.processes) == 1 or all(map(self._is_at_rest, machine.processes)):
-                self._active_nodes.remove(machine)
-                self._write(process, _WHOLE_PROCESS, Act.NODE_REST)
+                self._active_nodes.remove(machine.number)
+                self._write(self._states[process], _WHOLE_PROCESS, Act.NODE_REST)
 
     def ended(self, process: Process, code: int) -> None:
-        if process.machine.is_node and not process.from_hook:
-            self._write(process, _WHOLE_PROCESS, Act.CRASH if code else Act.EXIT)
-        self._active.discard(process)
-        self._last_rows.pop(process, None)
+        state = self._states[process]
+        if state.is_recorded:
+            self._write(state, _WHOLE_PROCESS, Act.CRASH if code else Act.EXIT)
+        del self._states[process]
 
     def close(self) -> None:
-        self._flush()
         self._file.close()
 
     def add(self, thread: Thread, act: Act) -> None:
-        process = thread.process
-        if not thread.machine.is_node or self._last_rows.get(process) == (thread.tid, act) or process.from_hook:
+        """For anything but a wait."""
+        state = self._states[thread.process]
+        if (state.act is act and state.tid == thread.tid) or not state.is_recorded:
             return
         if thread in self._followed or act is Act.RECEIVE:
             self._followed[thread] = act
-        if act not in _WAITS:
-            self._active.add(process)
-            self._active_nodes.add(thread.machine)
-        self._write(process, thread.tid, act)
+        state.is_active = True
+        self._active_nodes.add(state.node)
+        self._write(state, thread.tid, act)
 
     def _add_in_background(self, process: Process, act: Act) -> None:
         """The checks then treat it like the work of a pool of threads, whose steps overlap."""
-        if process.machine.is_node and not process.from_hook:
-            self._active.add(process)
-            self._active_nodes.add(process.machine)
-            self._write(process, -process.pid, act)
+        state = self._states[process]
+        if state.is_recorded:
+            state.is_active = True
+            self._active_nodes.add(state.node)
+            self._write(state, -process.pid, act)
 
     def _is_at_rest(self, process: Process) -> bool:
         for thread in process.threads:
             if not thread.waits or thread.is_delayed or thread.syscall in _WRITES:
                 return False
-        return not self._requests.get(process)
+        return not self._states[process].requests
 
-    def _write(self, process: Process, tid: int, act: Act) -> None:
-        machine = process.machine
-        self._last_rows[process] = (tid, act)
-        self._rows.append((machine.scheduler.now, machine.number, process.pid, tid, act))
-        if len(self._rows) > _BUFFERED_ROWS:
-            self._flush()
-
-    def _flush(self) -> None:
-        self._file.write(b"".join(starmap(ROW.pack, self._rows)))
-        self._rows.clear()
+    def _write(self, state: _State, tid: int, act: Act) -> None:
+        state.tid = tid
+        state.act = act
+        self._file.write(_pack(self._scheduler.now, state.node, state.pid, tid, act))

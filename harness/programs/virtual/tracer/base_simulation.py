@@ -89,7 +89,7 @@ class Simulation(ABC):
         self.supervisor = supervisor
         self.scheduler = supervisor.scheduler
         self.scheduler.now = setup.now_ns
-        self._activity = ActivityRecorder(self.directory) if setup.lines_by_process else None
+        self._activity = ActivityRecorder(self.directory, self.scheduler) if setup.lines_by_process else None
         self.scheduler.activity = self._activity
         self.network = Network(self.scheduler, self.directory, setup.shared_localhost)
         self.network.mask = Mask(setup.secrets)
