@@ -14,6 +14,8 @@ from nemesis.draws import Draw, choice, sample
 UNITS_PER_EPISODE = 6
 LEAST_UNITS_PER_EPISODE = 2
 MAX_EPISODES = 1000
+AFFORDABLE_CHAINS = 80
+"""A run that ends at its limit of system calls reaches about ten, and its plan would cost much of its time."""
 CHAINS_OF_SCRIPT = 3
 """Before the closing episodes of a program that makes its own values, and may run out of them."""
 MORE_UNINFORMED_ON_QUEUES = 3
@@ -29,7 +31,8 @@ def chains_of(run: Run, draw: Draw) -> list[Chain]:
         endless: Iterator[Chain] = iter(agenda.sample, None)
     else:
         endless = concatenated(_first_chains(run, agenda, draw), agenda)
-    return [_with_ending(program, chain, draw) for chain in islice(endless, _episode_count(run))]
+    chains = [_with_ending(program, chain, draw) for chain in islice(endless, _episode_count(run))]
+    return chains if run.is_duration_fixed else chains[:AFFORDABLE_CHAINS]
 
 
 def _first_chains(run: Run, agenda: Agenda, draw: Draw) -> Iterator[Chain]:
