@@ -41,6 +41,7 @@ class Record:
             "learned": r"learned (?P<instance>\d+) (?P<value>.*)",
             "submitted": r"submitting (?P<value>.*)",
         }
+        self.history = []
         self.rows = []
         self.faults = []
         self.alive = NODES
@@ -73,7 +74,7 @@ class Record:
         rows = self.rows + [FaultEvent(ns(at), "note", -1, kind, (), evidence) for at, kind, evidence in notes]
         for path in self.directory.glob("*/*.rows"):
             path.unlink()
-        write_rows(self.directory, [], sorted(rows, key=lambda row: row.time_ns), {})
+        write_rows(self.directory, self.history, sorted(rows, key=lambda row: row.time_ns), {})
         system = SystemUsed("mine.py", plugin="consensus")
         plan = Plan(cluster=Cluster("system"), system=system, faults=tuple(self.faults), settle_ns=5 * SECOND)
         return Case(RecordedRun(self.directory), plan)

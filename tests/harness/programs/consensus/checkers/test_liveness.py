@@ -734,3 +734,32 @@ def test_others_must_serve_while_a_spare_agent_is_away(run, change, is_stalled):
     run.decide(12, 2, "c")
     violations = PROGRESS(run.case()).violations
     assert [(one.rule, one.time_ns) for one in violations] == [("progress/stalled", ns(9))] * is_stalled
+
+
+@pytest.mark.parametrize(("delay_s", "over_s"), [(0, HEALED_S + 6), (7, HEALED_S + 7 + 3)])
+def test_wait_counts_from_the_end_of_the_faults_and_outlasts_their_messages(stuck, delay_s, over_s):
+    stuck.fault("delay", "n3", 1, HEALED_S, delay_ns=delay_s * SECOND, jitter_ns=0)
+    for stuck.ended_s in (over_s - 0.001, over_s):
+        assert liveness.Liveness(stuck.case()).has_waited(6 * SECOND) == (stuck.ended_s == over_s)
+
+
+@pytest.mark.parametrize(
+    ("learner", "learned_s", "is_behind"), [("n3", 13, False), ("n3", 13.1, True), ("n2", 13.1, False)]
+)
+def test_learner_that_was_found_stuck_gains_nothing_from_a_later_rescue(run, learner, learned_s, is_behind):
+    run.decide(1, 0, "a")
+    run.decide(2, 1, "b", NODES[:2])
+    run.note(13, liveness.STUCK_NOTE, learners=[learner])
+    run.log(learned_s, "learned 1 b", ("n3",))
+    assert bool(CATCH_UP(run.case()).violations) == is_behind
+
+
+@pytest.mark.parametrize("skips_instances", [False, True])
+def test_learner_that_needed_new_values_to_catch_up_gets_a_warning(run, skips_instances):
+    run.declared["skips_instances"] = skips_instances
+    run.decide(1, 0, "a")
+    run.note(11, liveness.AIDED_NOTE, learners=["n3"])
+    run.decide(12, 1, "b")
+    (excuse,) = CATCH_UP(run.case()).excused
+    assert "n3 did not catch up until new values were submitted at 11.000 s" in excuse.example
+    assert ("snapshot" in excuse.example) == skips_instances

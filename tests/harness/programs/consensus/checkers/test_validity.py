@@ -9,7 +9,7 @@ from harness.programs.consensus.checkers.step_order.uncertainty import Gap, Unce
 from harness.programs.consensus.checkers.submission_times import Submissions
 from harness.record import rewrites
 from harness.record.results import Verdict
-from harness.record.rows import FaultEvent
+from harness.record.rows import FaultEvent, Operation
 from nemesis.plan import SECOND
 from tests.harness.programs.consensus.checkers.test_checks import NODES, Record, ns
 from tests.harness.programs.consensus.checkers.test_printed_record import submit
@@ -182,3 +182,60 @@ def test_changes_after_the_final_reads_need_no_recorded_submission(record, learn
     record.rows.append(FaultEvent(ns(14), "note", -1, rewrites.BEGIN, (), {}))
     record.log(learned_s, "learned 1 rewritten", NODES)
     assert bool(validity.check(record.case()).violations) == is_invalid
+
+
+# -- the values of clients
+
+STORED, REFUSED, LATER, INVENTED = "1000001", "1000002", "1000003", "1000009"
+WRITE_ONLY = {"workload": "write-only"}
+
+
+def check_with_clients(record, entries, workload="register", items="", first_outcome="ok"):
+    """The entries are learned at 5 s. Of three writes, the first two have ended by then, and the second was refused."""
+    record.declared |= {"has_load": True, "has_clients": True, "submitted": "", "items": items}
+    record.rows.append(FaultEvent(ns(0), "note", -1, "workload", (), {"name": workload}))
+    for client, (at_s, value, outcome) in enumerate(
+        [(1, STORED, first_outcome), (2, REFUSED, "fail"), (7, LATER, "info")]
+    ):
+        record.history.append(Operation("invoke", ns(at_s), client, 0, "write", "k", value))
+        record.history.append(Operation(outcome, ns(at_s + 0.1), client, 0, "write", "k", value))
+    for instance, entry in enumerate(entries):
+        record.log(5, f"learned {instance} {entry}", NODES)
+    return validity.check(record.case())
+
+
+@pytest.mark.parametrize(
+    ("entry", "options", "expected"),
+    [
+        pytest.param("get k", {}, Verdict.PASS, id="a read"),
+        pytest.param("get k", WRITE_ONLY, Verdict.FAIL, id="no value, although the clients only write"),
+        pytest.param(f"put {STORED}", WRITE_ONLY, Verdict.PASS, id="a value within a command"),
+        pytest.param(INVENTED, {}, Verdict.FAIL, id="an invented value"),
+        pytest.param(f"get k {INVENTED}", {}, Verdict.PASS, id="a word like a value"),
+        pytest.param(f"put k {INVENTED}", {"items": r"\d{7}"}, Verdict.FAIL, id="an invented item"),
+        pytest.param(LATER, {}, Verdict.FAIL, id="a value before its write"),
+        pytest.param(f"get k {LATER}", {}, Verdict.PASS, id="a word like a later value"),
+        pytest.param(f"put k {REFUSED}", WRITE_ONLY, Verdict.FAIL, id="a refused value"),
+        pytest.param(f"put k {REFUSED}", {}, Verdict.PASS, id="a command that was refused after it was logged"),
+        pytest.param(f"put {INVENTED} {REFUSED}", WRITE_ONLY, Verdict.INCONCLUSIVE, id="one of two words was refused"),
+    ],
+)
+def test_entry_is_invalid_only_if_it_certainly_holds_a_value_that_no_client_has_sent(record, entry, options, expected):
+    assert check_with_clients(record, [f"put k {STORED}", entry], **options).verdict is expected
+
+
+@pytest.mark.parametrize(
+    ("entries", "options", "is_suspicious"),
+    [
+        pytest.param(["digest"], {}, False, id="a workload need not print its values"),
+        pytest.param(["digest"], {"items": r"\d{7}"}, True, id="items promises them"),
+        pytest.param(["digest"], WRITE_ONLY, True, id="nothing else checks them"),
+        pytest.param(["digest"], WRITE_ONLY | {"first_outcome": "info"}, False, id="none was stored"),
+        pytest.param([], WRITE_ONLY, False, id="nothing was learned"),
+    ],
+)
+def test_log_without_the_values_of_the_clients_is_no_evidence(record, entries, options, is_suspicious):
+    result = check_with_clients(record, entries, **options)
+    assert ("let them print those" in result.summary) == is_suspicious
+    assert not result.violations
+    assert result.verdict is Verdict.INCONCLUSIVE or not result.coverage.checked
