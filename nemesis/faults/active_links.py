@@ -145,10 +145,11 @@ class Links:
         """By the fault's index in the plan."""
 
     def add(self, rules: Sequence[LinkRule]) -> Evidence:
-        """Activate the rules, and report how many links they cover.
+        self.activate(rules)
+        return coverage_of(rules)
 
-        Parameters must include defaults (``fault_params``).
-        """
+    def activate(self, rules: Sequence[LinkRule]) -> None:
+        """Parameters must include defaults (``fault_params``)."""
         for rule in rules:
             if rule.fault not in self._faults:
                 self._faults[rule.fault] = _LinkFault(rule.kind, Tally(), set())
@@ -159,9 +160,6 @@ class Links:
             fault.links.add(link)
             fault.tally.links = len(fault.links)
             self._set(link, sorted((*self.by_link.get(link, ()), active), key=attrgetter("stage")))
-        if not rules:
-            return {"links": 0, "untouched": "it matched no link"}
-        return {"links": len({(rule.source, rule.target) for rule in rules})}
 
     def _set(self, link: Link, rules: list[OnMessages]) -> None:
         self.rules_on[link].set(tuple(rules))
@@ -199,3 +197,9 @@ class Links:
 
     def resets_connection(self, source: int, target: int) -> bool:
         return self.rules_on[source, target].resets_connection()
+
+
+def coverage_of(rules: Sequence[LinkRule]) -> Evidence:
+    if not rules:
+        return {"links": 0, "untouched": "it matched no link"}
+    return {"links": len({(rule.source, rule.target) for rule in rules})}

@@ -10,6 +10,7 @@ from harness.programs.virtual.messages import DiskSetting
 from harness.programs.virtual.nodes import MachineControl
 from nemesis.backend_interface import Evidence, LinkRule, NotSupported
 from nemesis.faults import KINDS, Parameter, beyond_disks
+from nemesis.faults.active_links import coverage_of
 from nemesis.faults.interleave import INTERLEAVE
 lazy from harness.programs.virtual.remote import RemoteSimulation
 
@@ -31,7 +32,8 @@ class DeviceFaults:
 
     def add_links(self, rules: list[LinkRule]) -> Evidence:
         self._link_faults.update(rule.fault for rule in rules)
-        return self._simulation.network.links.add(rules)
+        self._simulation.network.links.activate(rules)
+        return coverage_of(rules)
 
     def remove_links(self, fault: int) -> Evidence:
         self._link_faults.discard(fault)

@@ -98,11 +98,12 @@ class Setup(NamedTuple):
 
 
 class Request(NamedTuple):
-    """A call of one of the ``Simulation``'s methods, such as ``network.links.add``. See ``remote.py``."""
+    """A call of one of the ``Simulation``'s methods, such as ``network.links.activate``. See ``remote.py``."""
 
     method: str
     arguments: tuple[object, ...]
     keywords: dict[str, object]
+    is_postponed: bool = False
 
 
 class DiskSetting(StrEnum):

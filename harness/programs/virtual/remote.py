@@ -19,7 +19,7 @@ Send = Callable[[Request], Any]
 
 
 class Remote[Part]:
-    """Represents one part of the simulation. ``path`` leads to its methods, as in ``network.links.add``."""
+    """Represents one part of the simulation. ``path`` leads to its methods, as in ``network.links.activate``."""
 
     def __init__(self, send: Send, path: str) -> None:
         self.send = send
@@ -28,6 +28,8 @@ class Remote[Part]:
 
 class Forwarded[Part, **Parameters, Result]:
     """A method that calls its namesake in the tracer. ``original`` returns that, and is never called."""
+
+    is_postponed = False
 
     def __init__(self, original: Callable[[], Callable[Concatenate[Part, Parameters], Result]]) -> None:
         self._name = ""
@@ -39,10 +41,16 @@ class Forwarded[Part, **Parameters, Result]:
         path = remote.path + self._name
 
         def call(*arguments: Parameters.args, **keywords: Parameters.kwargs) -> Result:
-            result: Result = remote.send(Request(path, arguments, keywords))
+            result: Result = remote.send(Request(path, arguments, keywords, self.is_postponed))
             return result
 
         return call
+
+
+class Postponed[Part, **Parameters](Forwarded[Part, Parameters, None]):
+    """A method without a result or events. It is sent with the next request, which spares a round trip."""
+
+    is_postponed = True
 
 
 class RemoteBreakpoints(Remote["Breakpoints"]):
@@ -67,7 +75,7 @@ class RemoteImaging(Remote["Imaging"]):
 
 
 class RemoteLinks(Remote["Links"]):
-    add = Forwarded(lambda: Links.add)
+    activate = Postponed(lambda: Links.activate)
     so_far = Forwarded(lambda: Links.so_far)
 
 
@@ -100,14 +108,14 @@ class RemoteSimulation(Remote["TracedSimulation"]):
     finish = Forwarded(lambda: TracedSimulation.finish)
 
     # Programs
-    prepare_disk = Forwarded(lambda: TracedSimulation.prepare_disk)
+    prepare_disk = Postponed(lambda: TracedSimulation.prepare_disk)
     fill_disk = Forwarded(lambda: TracedSimulation.fill_disk)
     start = Forwarded(lambda: TracedSimulation.start)
     start_helper = Forwarded(lambda: TracedSimulation.start_helper)
     kill = Forwarded(lambda: TracedSimulation.kill)
     kill_child = Forwarded(lambda: TracedSimulation.kill_child)
     terminate = Forwarded(lambda: TracedSimulation.terminate)
-    pause = Forwarded(lambda: TracedSimulation.pause)
+    pause = Postponed(lambda: TracedSimulation.pause)
 
     # Faults
     cut_power = Forwarded(lambda: TracedSimulation.cut_power)

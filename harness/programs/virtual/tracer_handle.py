@@ -183,6 +183,7 @@ class Tracer:
         self._readable.register(self._heartbeat_pipe, select.POLLIN)
         self._pidfd: int | None = None
         self._is_charged = False
+        self._unsent: list[tuple[str, tuple[object, ...], dict[str, object]]] = []
         self._compiler = PythonCompiler()
         self.simulation = remote_simulation(self.call)
         self.reply = Reply(None, BOOT_NS, [], [])
@@ -228,8 +229,13 @@ class Tracer:
             raise RunDisturbed(TRACER_KILLED) from None
 
     def call(self, request: Request) -> Any:
+        self._unsent.append((request.method, request.arguments, request.keywords))
+        if request.is_postponed:
+            self.reply = Reply(None, self.reply.now_ns, [], [], calls=self.reply.calls)
+            return None
+        requests, self._unsent = self._unsent, []
         with suppress(OSError):  # if the tracer has ended, its last message says why
-            self._connection.send_bytes(pickle.dumps(tuple(request)))
+            self._connection.send_bytes(pickle.dumps(requests))
             for argument in request.arguments:
                 if type(argument) is Descriptor:
                     socket.send_fds(self._socket, [b"!"], [argument])

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from harness.backends.contract import Lull
+from harness.backends.registry import IN_PROCESS
 from harness.checkers.case import Case
 from harness.programs.checks.crashes import SAME_CRASH_NS
 from harness.programs.consensus.checkers import so_far
@@ -24,6 +25,8 @@ from nemesis.plan import SECOND
 
 FIRST_CALLS = 2500
 SHORTEST_PAUSE_NS = 2 * SECOND
+RARITY_IN_PROCESS = 2
+"""There, a look costs a larger share of a run, and most runs pass."""
 
 
 @dataclass
@@ -38,8 +41,9 @@ class EarlyViolation:
     def __init__(self, run: Run, load_calls: Callable[[], int]) -> None:
         self._run = run
         self._load_calls = load_calls
-        self._for_crashes = _Look(so_far.crashes, growth=1.5, due_ns=SHORTEST_PAUSE_NS)
-        self._for_others = _Look(so_far.other_violations, growth=2, due_ns=math.inf)
+        rarity = RARITY_IN_PROCESS if run.backend_name == IN_PROCESS else 1
+        self._for_crashes = _Look(so_far.crashes, growth=1.5 * rarity, due_ns=SHORTEST_PAUSE_NS)
+        self._for_others = _Look(so_far.other_violations, growth=2 * rarity, due_ns=math.inf)
         self._healed_ns: int | None = None
         self._has_noted = False
 

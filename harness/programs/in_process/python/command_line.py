@@ -5,6 +5,7 @@ import re
 import sys
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 from typing import Literal, NamedTuple
 
@@ -55,6 +56,7 @@ def _program_of(name: str, environment: Mapping[str, str]) -> str:
     return next((path for path in candidates(name, environment) if os.access(path, os.X_OK)), "")
 
 
+@cache
 def _is_this_python(path: str) -> bool:
     """The same binary in another folder has other packages."""
     own = Path(sys.executable)

@@ -25,6 +25,8 @@ class CompiledCode:
     def __init__(self) -> None:
         self._marshalled: dict[tuple[str, object], bytes] = {}
         self._copies: dict[tuple[str, object, str], CodeType] = {}
+        self._sources: dict[str, bytes] = {}
+        """A run reads each file once. The launcher keeps none, because they may change between two runs."""
         self.on_copied: Callable[[str, str], None] = lambda path, place: None
 
     def prepare(self, path: str, place: str) -> None:
@@ -34,6 +36,7 @@ class CompiledCode:
             self.of_file(path)
         finally:
             HOST.place = ""
+            self._sources.clear()
 
     def of_file(self, path: str) -> CodeType:
         """For a file of the host. Only Python's library is taken to stay as it is."""
@@ -41,7 +44,9 @@ class CompiledCode:
         if path.startswith(STANDARD_LIBRARY) and "-packages/" not in path:
             return self._copy(path, None, from_cache)
         real = as_restored(path)
-        source = Path(real).read_bytes()
+        if path not in self._sources:
+            self._sources[path] = Path(real).read_bytes()
+        source = self._sources[path]
         if real == path and ("-packages/" in path or path.startswith(_OWN_PACKAGES)):
             return self._copy(path, source, from_cache)
         return self.of_source(source, path)  # a .pyc file can be stale after an edit in the same second

@@ -11,7 +11,7 @@ import sys
 import traceback
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from functools import partial
+from functools import cache, partial
 from types import ModuleType
 from typing import Any, NoReturn
 
@@ -28,6 +28,7 @@ from harness.programs.virtual.kernel.machine import Machine
 
 _CANNOT_OPEN = 2
 _CANNOT_FLUSH = 120
+_real_path = cache(os.path.realpath)
 
 
 class Python:
@@ -105,7 +106,7 @@ def _run(invocation: Invocation, *, adds_folder: bool) -> None:
     folder = thread.process.directory if invocation.kind == "-m" else ""
     if invocation.kind == "script":
         main.__file__ = script = _find_script(invocation.target)
-        folder = os.path.dirname(script if on_disk(thread, script) else os.path.realpath(script))  # noqa: PTH120
+        folder = os.path.dirname(script if on_disk(thread, script) else _real_path(script))  # noqa: PTH120
     if adds_folder:
         sys.path.insert(0, folder)
     if invocation.kind == "script":

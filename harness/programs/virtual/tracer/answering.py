@@ -16,11 +16,13 @@ def answer_requests(connection: Connection, channel: socket.socket, simulation: 
     """``channel`` is the same connection, for passing descriptors.
 
     A ``Request`` and a ``Reply`` travel as plain tuples, because pickle is slow to find a class.
+    Only the last of several requests gets a reply.
     """
     while True:
-        method, arguments, keywords = pickle.loads(connection.recv_bytes())
-        arguments = [receive_descriptor(channel) if type(value) is Descriptor else value for value in arguments]
-        result = attrgetter(method)(simulation)(*arguments, **keywords)
+        result = None
+        for method, sent, keywords in pickle.loads(connection.recv_bytes()):
+            arguments = [receive_descriptor(channel) if type(value) is Descriptor else value for value in sent]
+            result = attrgetter(method)(simulation)(*arguments, **keywords)
         sys.stdout.flush()
         connection.send_bytes(pickle.dumps(simulation.reply(result).packed()))
 

@@ -111,6 +111,7 @@ class Simulation(ABC):
         self.scheduler.sites.ignored_nodes = {machine.number for machine in self.nodes if machine.trust.trusted}
         self._running: dict[tuple[Machine, str], RunningProgram] = {}
         self._closed_logs: list[OutputLog] = []
+        self._seen_variables: set[tuple[str, str]] = set()
         self._started_ns: int | None = None
         self._injections: dict[int, dict[str, faults.Injection]] = {}
         self._paused: set[Machine] = set()
@@ -288,7 +289,9 @@ class Simulation(ABC):
 
     def _before_start(self, machine: Machine, program: Program) -> None:
         machine.powered = True
-        self._add_secrets(secrets_of_program(program.command, program.environment))
+        new = {name: value for name, value in program.environment.items() if (name, value) not in self._seen_variables}
+        self._seen_variables.update(new.items())
+        self._add_secrets(secrets_of_program(program.command, new))
         self.disk(machine.number).program_starts()
         self.network.contacts.program_starts(machine, program.name)
         if machine.observer is not None and not machine.processes:

@@ -46,7 +46,7 @@ def test_shared_localhost(started):
 @pytest.mark.slow
 def test_each_copy_has_its_own_fate_and_record(started):
     cluster = started(True)
-    cluster.simulation.network.links.add([LinkRule(0, "partition", 2, 0, {})])
+    cluster.simulation.network.links.activate([LinkRule(0, "partition", 2, 0, {})])
     check(cluster, "n1_is_cut_off")
     cluster.simulation.finish(data="")
     rows = map(json.loads, (cluster.directory / WIRE).read_text().splitlines())

@@ -94,7 +94,7 @@ def test_small_buffers_make_writes_short_and_lose_nothing(new_cluster):
 @pytest.mark.slow
 def test_small_buffers_do_not_cap_the_bandwidth(new_cluster):
     cluster = new_cluster(socket_buffer_bytes=4096)
-    cluster.simulation.network.links.add([LinkRule(0, "delay", 1, 0, {"delay_ns": SECOND // 10, "jitter_ns": 0})])
+    cluster.simulation.network.links.activate([LinkRule(0, "delay", 1, 0, {"delay_ns": SECOND // 10, "jitter_ns": 0})])
     cluster.start(1, "execute", CONNECT, "peer.sendall(bytes(2_000_000))")
     (virtual_s,) = cluster.run(
         0, "execute", LISTEN, "peer.recv(2_000_000, socket.MSG_WAITALL); print(time.monotonic() - 1000)"
@@ -110,7 +110,7 @@ def test_keepalive_ends_a_connection_only_if_every_probe_is_lost(cluster, partit
     cluster.start(0, "execute", LISTEN, "time.sleep(30)")
     cluster.start(1, "execute", CONNECT, "peer.setsockopt(1, socket.SO_KEEPALIVE, 1)", options, wait)
     cluster.advance(4)
-    cluster.simulation.network.links.add([LinkRule(0, "partition", 0, 1, {})])
+    cluster.simulation.network.links.activate([LinkRule(0, "partition", 0, 1, {})])
     cluster.advance(partition_s)
     cluster.simulation.network.remove_links(0)
     assert cluster.finish(1) == [outcome]
@@ -129,7 +129,7 @@ def test_keepalive_notices_a_node_that_has_rebooted(cluster):
 
 @pytest.mark.slow
 def test_connect_goes_on_if_the_server_loses_power_before_its_reply_gets_through(cluster):
-    cluster.simulation.network.links.add([LinkRule(0, "drop", 0, 1, {"probability": 1.0})])
+    cluster.simulation.network.links.activate([LinkRule(0, "drop", 0, 1, {"probability": 1.0})])
     cluster.start(0, "execute", LISTEN)
     connect = "peer = socket.socket(); peer.settimeout(60); time.sleep(0.1); print(peer.connect_ex((N1, PORT)))"
     cluster.start(1, "execute", connect)

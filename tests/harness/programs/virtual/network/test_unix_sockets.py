@@ -52,7 +52,9 @@ def test_noisy_links_lose_nothing_and_replay_exactly(new_cluster):
         cluster = started(new_cluster)
         for fault, (kind, given) in enumerate(NOISE.items()):
             params = fault_params(Fault(kind, "all", params=given))
-            cluster.simulation.network.links.add([LinkRule(fault, kind, *link, params) for link in ((2, 1), (1, 2))])
+            cluster.simulation.network.links.activate(
+                [LinkRule(fault, kind, *link, params) for link in ((2, 1), (1, 2))]
+            )
         check(cluster, "connections", "datagrams")
         assert cluster.simulation.network.remove_links(0)["reordered"] > 0
         digests.add(cluster.simulation.finish("")["digest"])
@@ -62,7 +64,7 @@ def test_noisy_links_lose_nothing_and_replay_exactly(new_cluster):
 @pytest.mark.slow
 def test_partition_crash_and_restart(new_cluster):
     cluster = started(new_cluster)
-    cluster.simulation.network.links.add([LinkRule(0, "partition", 2, 0, {})])
+    cluster.simulation.network.links.activate([LinkRule(0, "partition", 2, 0, {})])
     check(cluster, "n1_is_cut_off")
     cluster.simulation.network.remove_links(0)
     cluster.simulation.cut_power(0, "lost", "1")
@@ -74,7 +76,7 @@ def test_partition_crash_and_restart(new_cluster):
 def test_late_datagram_keeps_the_name_of_its_dead_sender(new_cluster):
     cluster = new_cluster(nodes=3, shared_unix_sockets=True)
     params = fault_params(Fault("delay", "all", params={"delay_ns": 10**9}))
-    cluster.simulation.network.links.add([LinkRule(0, "delay", 2, 0, params)])
+    cluster.simulation.network.links.activate([LinkRule(0, "delay", 2, 0, params)])
     cluster.start_command(0, (*COMMAND, "shows_senders"))
     cluster.advance(1)
     check(cluster, "sends_and_ends")

@@ -52,7 +52,7 @@ while select.select([sock], [], [], 1)[0]:
 
 def start(cluster, arguments, kind, **params):
     rule = LinkRule(0, kind, 0, 0, fault_params(Fault(kind, "all", params=params)), "test")
-    cluster.simulation.network.links.add([rule])
+    cluster.simulation.network.links.activate([rule])
     cluster.start_command(0, (sys.executable, "-S", "-u", *map(str, arguments)))
 
 

@@ -17,7 +17,9 @@ LOSE_ALL = {"probability": 1.0, "limit": 0}
 
 
 def cut(cluster, *links):
-    cluster.simulation.network.links.add([LinkRule(0, "drop", source, target, LOSE_ALL) for source, target in links])
+    cluster.simulation.network.links.activate(
+        [LinkRule(0, "drop", source, target, LOSE_ALL) for source, target in links]
+    )
 
 
 def value(cluster, expression, node=0):
