@@ -183,7 +183,16 @@ class Importer:
                 if type(globals.get(name.partition(".")[0])) is not LazyImportType:
                     _real_import(name)
                 return _forwarder(name)
+            if name not in sys.modules and not level and self._is_ready_made(name):
+                sys.modules[name] = self._provided[name]
         return _real_import(name, globals, locals, fromlist, level)
+
+    def _is_ready_made(self, name: str) -> bool:
+        """Whether the import system, which is slow, would only take over the module for all processes."""
+        if name not in self._provided or "." in name or not self._is_for_all(name):
+            return False
+        is_usual = Active.interpreter is not self._template and sys.meta_path == [self]
+        return is_usual and _is_standard(self._search(name, None))
 
     def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
         if name in ABSENT:
