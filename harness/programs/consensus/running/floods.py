@@ -1,4 +1,4 @@
-"""Keeps a *flood* from using up a search: the nodes answer each other as fast as they can, and learn nothing.
+"""Keeps a *flood* from using up a search: the nodes answer each other as fast as they can, and learn little.
 
 Late or duplicated messages can start one, if each reply causes another request. It hardly lets virtual time pass, so
 no limit on time ends it. A flood ends the faults. If it goes on without them, the run ends without a verdict on
@@ -14,6 +14,8 @@ UNAFFORDABLE_CALLS = 1_000_000
 CALLS_UNDER_FAULTS = 10_000
 CALLS_AFTER_FAULTS = 40_000
 """So many pass without a decision before it counts as a flood. The second is the cost of a long run."""
+CALLS_PER_DECISION = 500
+"""After the faults, a learner's line excuses only so many. A growing flood may still decide a value now and then."""
 
 
 class Traffic(NamedTuple):
@@ -35,11 +37,14 @@ class Floods:
         self._count_decisions = count_decisions
         self._latest = Traffic(0, 0, 0)
         self._began: Traffic | None = None
-        """Since then, the traffic has been heavy, and nothing has been learned."""
+        """Since then, the traffic has been heavy, and the decisions have not excused it."""
         self._decisions = 0
 
-    def observe(self, traffic: Traffic, least_calls: int) -> Flood | None:
-        """Returns the flood that is going on, once it has cost ``least_calls``."""
+    def observe(self, traffic: Traffic, least_calls: int, calls_per_decision: int | None = None) -> Flood | None:
+        """Returns the flood that is going on, once it has cost ``least_calls`` more than its decisions excuse.
+
+        Without ``calls_per_decision``, one decision excuses all calls before it.
+        """
         before = self._began or self._latest
         self._latest = traffic
         calls, duration_ns = traffic.calls - before.calls, traffic.time_ns - before.time_ns
@@ -47,9 +52,11 @@ class Floods:
             self._began = None
             return None
         decisions = self._count_decisions()
-        if self._began is None or decisions != self._decisions:
+        excused = (decisions - self._decisions) * (calls if calls_per_decision is None else calls_per_decision)
+        if self._began is None or excused >= calls:
             self._began, self._decisions = traffic, decisions
-        if traffic.calls - self._began.calls < least_calls:
+            return None
+        if calls - excused < least_calls:
             return None
         return Flood(traffic.messages - self._began.messages, traffic.time_ns - self._began.time_ns)
 

@@ -25,6 +25,7 @@ from harness.programs.consensus.running.agent_directory import FollowsPipes, Obs
 from harness.programs.consensus.running.early_violation import EarlyViolation
 from harness.programs.consensus.running.floods import (
     CALLS_AFTER_FAULTS,
+    CALLS_PER_DECISION,
     CALLS_UNDER_FAULTS,
     FLOOD_NOTE,
     Floods,
@@ -282,7 +283,10 @@ class LogWatch:
         self._marked_messages = messages
         has_healed = run.phase == "settle"
         traffic = Traffic(self._backend.now_ns(), messages, self._load_calls())
-        flood = self._floods.observe(traffic, CALLS_AFTER_FAULTS if has_healed else CALLS_UNDER_FAULTS)
+        if has_healed:
+            flood = self._floods.observe(traffic, CALLS_AFTER_FAULTS, CALLS_PER_DECISION)
+        else:
+            flood = self._floods.observe(traffic, CALLS_UNDER_FAULTS)
         if flood is None:
             return
         self._is_flooded = True
@@ -291,7 +295,7 @@ class LogWatch:
             self.early_violation.leave_if_failed()  # a run that has reached a limit reports no violation
             raise LimitReached(
                 f"after the faults, the nodes sent each other {flood.messages:,} messages in {span(flood.duration_ns)} "
-                "and learned nothing. That may be a livelock, but it costs too much to simulate until recovery_s; "
+                "and hardly learned. That may be a livelock, but it costs too much to simulate until recovery_s; "
                 "to wait anyway, set virtual.max_calls to 0 in the run's plan"
             )
 

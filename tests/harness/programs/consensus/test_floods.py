@@ -29,3 +29,20 @@ def test_what_counts_as_a_flood(gaps_ms, decisions, expected):
         traffic = Traffic(sum(gaps_ms[:marks]) * MILLISECOND, marks * MESSAGES, marks * CALLS)
         flood = floods.observe(traffic, least_calls=3 * CALLS)
     assert flood == expected
+
+
+@pytest.mark.parametrize(
+    ("calls_per_decision", "is_flood"),
+    [
+        pytest.param(None, False, id="each decision excuses all"),
+        pytest.param(CALLS, False, id="the decisions keep up with the traffic"),
+        pytest.param(CALLS // 2, True, id="too few decisions"),
+    ],
+)
+def test_flood_that_decides_now_and_then(calls_per_decision, is_flood):
+    marks = 0
+    floods = Floods(RECOVERY_NS, lambda: marks)
+    for marks in range(1, 8):
+        traffic = Traffic(marks * MILLISECOND, marks * MESSAGES, marks * CALLS)
+        flood = floods.observe(traffic, 3 * CALLS, calls_per_decision)
+    assert (flood is not None) == is_flood
