@@ -9,6 +9,7 @@ import stat
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
@@ -26,7 +27,7 @@ _DEVICES: dict[str, Callable[[], File]] = {"/dev/null": Null, "/dev/urandom": En
 _STREAMS = {"/dev/stdin": 0, "/dev/stdout": 1, "/dev/stderr": 2}
 _ABOVE_DISKS = tuple(str(folder) for folder in (FOLDERS, FOLDERS.parent))
 _DIFFERENT_IN_A_NODE = ("/proc/", "/sys/", "/dev/", "/run/", "/etc/hosts/", "/etc/hostname/", "/etc/resolv.conf/")
-_FOLDERS = str(FOLDERS)
+_FOLDERS = f"{FOLDERS}/"
 _ASSERTIONS = str(FOLDERS / assertions.FOLDER)
 
 
@@ -42,24 +43,36 @@ HOST_FILES = _Host()
 
 def absolute(thread: Thread, path: Any) -> str:
     text = path if type(path) is str else os.fsdecode(path)
-    if not text:
-        raise os_error(errno.ENOENT)
-    if "\0" in text:
-        raise for_program(ValueError("embedded null byte"))
-    full_path = os.path.normpath(text if text[0] == "/" else f"{thread.process.directory.removesuffix('/')}/{text}")
-    if text.endswith("/") and (names := on_disk(thread, full_path)):
+    full_path = _joined(thread.process.directory, text)
+    if text[-1] == "/" and (names := on_disk(thread, full_path)):
         with suppress(FileNotFoundError):
             if not disk_of(thread).find(names).is_folder:
                 raise os_error(errno.ENOTDIR)
     return full_path
 
 
+@lru_cache(4096)
+def _joined(directory: str, text: str) -> str:
+    if not text:
+        raise os_error(errno.ENOENT)
+    if "\0" in text:
+        raise for_program(ValueError("embedded null byte"))
+    return os.path.normpath(text if text[0] == "/" else f"{directory.removesuffix('/')}/{text}")
+
+
 def on_disk(thread: Thread, path: str) -> Names | None:
     """The names below the node's folder, if the absolute path is there."""
-    folder = f"{_FOLDERS}/{thread.machine.name}/"
-    if thread.machine.disk is None or not f"{path}/".startswith(folder):
-        return None
-    return os.fsencode(path[len(folder) :]).split(b"/") if len(path) > len(folder) else []
+    node, names = _place_of(path)
+    return names if node == thread.machine.name and thread.machine.disk is not None else None
+
+
+@lru_cache(4096)
+def _place_of(path: str) -> tuple[str, Names]:
+    """The node in whose folder the path lies, or "", and the names below that."""
+    if not path.startswith(_FOLDERS):
+        return "", ()
+    node, _, below = path.removeprefix(_FOLDERS).partition("/")
+    return node, tuple(os.fsencode(below).split(b"/")) if below else ()
 
 
 def disk_of(thread: Thread) -> ModelDisk:

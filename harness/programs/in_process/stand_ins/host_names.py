@@ -70,11 +70,16 @@ def getaddrinfo(
         addresses = [address for own_family, address in defaults.items() if family in (0, own_family)]
     else:
         addresses = _addresses(host, family)
+    return list(_address_infos(tuple(addresses), int(port or 0), type, proto))
+
+
+@lru_cache(1024)
+def _address_infos(addresses: tuple[str, ...], port: int, type: int, proto: int) -> list[tuple[Any, ...]]:
     results = []
     for address in addresses:
         own_family, rest = (socket.AF_INET6, (0, 0)) if ":" in address else (socket.AF_INET, ())
         kinds = [(int(kind), number) for kind, number in _KINDS if type in (0, kind) and proto in (0, number)]
-        results += [(int(own_family), *kind, "", (address, int(port or 0), *rest)) for kind in kinds]
+        results += [(int(own_family), *kind, "", (address, port, *rest)) for kind in kinds]
     return results
 
 

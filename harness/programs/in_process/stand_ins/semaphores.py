@@ -54,6 +54,8 @@ class SemLock:
         self.kind = kind
         self.maxvalue = maxvalue
         self.name = name
+        self._is_recursive = kind == _RECURSIVE
+        self._is_plain_lock = maxvalue == 1 and not self._is_recursive
         self._taken = 0
         self._taker: Thread | None = None
         cpu.thread.process.semaphores.append(self)
@@ -69,7 +71,7 @@ class SemLock:
 
     def acquire(self, block: bool = True, timeout: float | None = None) -> bool:
         thread, semaphore = cpu.thread, self.semaphore
-        if self.kind == _RECURSIVE and self._is_mine():
+        if self._is_recursive and self._is_mine():
             self._taken += 1
             return True
         if semaphore.guarded_pipe is not None and thread.machine.network.links.by_link:
@@ -86,7 +88,7 @@ class SemLock:
         self.semaphore.value -= 1
         self._taken += 1
         self._taker = thread
-        if self.maxvalue == 1 and self.kind != _RECURSIVE:
+        if self._is_plain_lock:
             thread.taken_semaphore = self.semaphore
 
     @system_call("futex")
@@ -106,7 +108,7 @@ class SemLock:
 
     def release(self) -> None:
         thread, semaphore = cpu.thread, self.semaphore
-        if self.kind == _RECURSIVE:
+        if self._is_recursive:
             if not self._is_mine():
                 raise for_program(AssertionError("attempt to release recursive lock not owned by thread"))
             if self._taken > 1:

@@ -103,11 +103,12 @@ class Lane:
             if cut is not None or self.key in arrivals.held:
                 self._stop(cut, content, row, senders, was_dropped)
                 return
-        is_lost = self.is_lost is not None and self.is_lost(was_dropped)
-        if row is not None:
-            row[ARRIVAL] = None if is_lost else arrivals.scheduler.now
-        if is_lost:
+        if self.is_lost is not None and self.is_lost(was_dropped):
+            if row is not None:
+                row[ARRIVAL] = None
             return
+        if row is not None:
+            row[ARRIVAL] = arrivals.scheduler.now
         if senders is not None:
             self.target.note_received(senders)
         self._deliver(content, row)
@@ -137,6 +138,19 @@ class Lane:
         held.cut = cut or held.cut
 
 
+class OpenLane:
+    """In place of a ``Lane`` in a run without ``Arrivals``, where nothing stops a message once it is sent."""
+
+    __slots__ = ("_deliver", "_scheduler")
+
+    def __init__(self, scheduler: _Scheduler, deliver: Deliver) -> None:
+        self._scheduler = scheduler
+        self._deliver = deliver
+
+    def send(self, arrives_ns: int, content: Any, row: WireRow | None) -> None:
+        self._scheduler.at(arrives_ns, self._deliver, content, row)
+
+
 class Arrivals:
     def __init__(self, scheduler: _Scheduler, links: Links, *, by_process: bool) -> None:
         """``by_process``: the agents are the processes of one node."""
@@ -145,6 +159,7 @@ class Arrivals:
         self.by_process = by_process
         self.held: dict[_LaneKey, _Held] = {}
         self._endpoints: dict[tuple[int, int], Endpoint] = {}
+        """By node and process. Several processes may share one."""
         self._unaddressed: Senders = ()
         """The senders of the latest message whose receiver is unknown."""
         self._first_stop_ns: dict[int, int] = {}
@@ -156,18 +171,22 @@ class Arrivals:
         """Each is called once, when a partition next ends."""
 
     def endpoint(self, node: int, pid: int = 0) -> Endpoint:
-        key = (node, pid if self.by_process and node != CLIENTS else 0)
-        endpoint = self._endpoints.get(key)
-        if endpoint is None:
-            endpoint = self._endpoints[key] = Endpoint(self, Party(*key))
+        return self._endpoints.get((node, pid)) or self._find_endpoint(node, pid)
+
+    def _find_endpoint(self, node: int, pid: int) -> Endpoint:
+        if pid and (node == CLIENTS or not self.by_process):
+            endpoint = self.endpoint(node)
+        else:
+            endpoint = Endpoint(self, Party(node, pid))
             endpoint.note_received(self._unaddressed, is_certain=False)
+        self._endpoints[node, pid] = endpoint
         return endpoint
 
     def party(self, node: int, pid: int) -> Party:
         return self.endpoint(node, pid).party
 
     def senders(self, party: Party) -> Senders:
-        return (self._endpoints.get(party) or self.endpoint(*party)).senders
+        return (self._endpoints.get(party) or self._find_endpoint(*party)).senders
 
     def note_unaddressed(self, senders: Senders) -> None:
         """For a pipe or Unix socket that nobody has read yet. Any party without a message so far may get this one."""

@@ -8,6 +8,7 @@ import socket
 import struct
 from collections.abc import Callable
 from math import log
+from operator import itemgetter
 from pathlib import Path
 from statistics import mode
 from typing import Any, ClassVar
@@ -46,6 +47,7 @@ PORTS = 28232
 MIN_LATENCY_NS = 100_000
 MEAN_JITTERS_NS = (100_000, 300_000, 300_000, 2_000_000)
 """Candidate values for the mean latency jitter. Each run picks one."""
+_TYPICAL_JITTER_NS = mode(MEAN_JITTERS_NS)
 SEGMENT_BYTES = 1448
 LONG_SPLIT_SHARE = 0.4
 """The probability that a message longer than a TCP segment reaches the receiver in two pieces."""
@@ -70,8 +72,8 @@ PREVIEW_BYTES = 120
 LONG_PREVIEW_BYTES = 1024
 _KEPT_BYTES = PREVIEW_BYTES + CONTEXT_BYTES
 _PRINTABLE = bytes(code if 32 <= code < 127 else ord(".") for code in range(256))
-_PREVIEW = 6
-"""Its index in the row of a message."""
+_PREVIEW, _LONG_PREVIEW = 6, 7
+"""Indexes in the row of a message."""
 
 
 class Link:
@@ -85,7 +87,7 @@ class Link:
         self.target = target
         self.is_loopback = source is target
         self.rules = network.links.rules_on[source.number, target.number]
-        self._draw: Callable[[], float] | None = None
+        self._draw: Callable[[], float] = self._draw_first
         self._transports: set[str] | None = None
         """The set that its messages count for, if it joins nodes."""
         self._has_long_previews = False
@@ -98,17 +100,19 @@ class Link:
 
         There are none if it is lost, and several if it is duplicated.
         """
-        network = self._network
-        extras = self.rules.copies(network.scheduler.now) if self.rules.on_send else [0]
+        rules = self.rules
+        extras = rules.copies(self._network.scheduler.now) if rules.on_send else [0]
         if self.is_loopback:
             return extras
         if not extras or not self.target.powered:
             return []
-        draw = self._draw
-        if draw is None:
-            draw = self._draw = network.scheduler.stream(f"link/{self.source.name}/{self.target.name}").random
-        latency_ns = MIN_LATENCY_NS - int(network.jitter_ns * log(1.0 - draw()))  # exponentially distributed
-        return [latency_ns + extra for extra in extras]
+        latency_ns = MIN_LATENCY_NS - int(self._network.jitter_ns * log(1.0 - self._draw()))  # an exponential jitter
+        return [latency_ns + extras[0]] if len(extras) == 1 else [latency_ns + extra for extra in extras]
+
+    def _draw_first(self) -> float:
+        """Seeding is slow, and some links carry no packet."""
+        self._draw = self._network.scheduler.stream(f"link/{self.source.name}/{self.target.name}").random
+        return self._draw()
 
     def record(self, sent_ns: int, arrives_ns: int | None, data: bytes, transport: str) -> WireRow:
         """Add a message to the record for the space-time diagram. ``Network.flush`` makes its previews."""
@@ -177,7 +181,7 @@ class Network:
         self.split_share = virtual.split_share
         self.buffer_bytes = virtual.socket_buffer_bytes
         if virtual.typical_speeds:
-            self.jitter_ns = mode(MEAN_JITTERS_NS)
+            self.jitter_ns = _TYPICAL_JITTER_NS
         for sock in self.sockets:
             sock.option_changed()
 
@@ -260,18 +264,19 @@ class Network:
         self.wire.append(["sync", began_ns, self.scheduler.now, machine.name, name])
 
     def flush(self) -> None:
-        self._make_previews([row for row in self.wire if len(row) > _PREVIEW])
+        rows = [row for row in self.wire if len(row) > _PREVIEW]
+        self._make_previews(rows, _PREVIEW, PREVIEW_BYTES)
+        if self.has_long_previews:
+            self._make_previews([row for row in rows if len(row) > _LONG_PREVIEW], _LONG_PREVIEW, LONG_PREVIEW_BYTES)
         self._wire_file.write(msgspec.json.Encoder().encode_lines(self.wire))
         self.wire.clear()
 
-    def _make_previews(self, rows: list[WireRow]) -> None:
+    def _make_previews(self, rows: list[WireRow], index: int, size: int) -> None:
         """Replace the first bytes of each message with printable text. Most batches have no secret at all."""
-        mask = self.mask if self.mask and self.mask.may_occur_in(b"".join(row[-1] for row in rows)) else None
-        long_rows = [row for row in rows if len(row) > _PREVIEW + 1]
-        for batch, index, size in ((rows, _PREVIEW, PREVIEW_BYTES), (long_rows, _PREVIEW + 1, LONG_PREVIEW_BYTES)):
-            for row in batch:
-                data = row[index][:size] if mask is None else mask.excerpt(row[index], 0, size)
-                row[index] = data.translate(_PRINTABLE).decode()
+        mask = self.mask if self.mask and self.mask.may_occur_in(b"".join(map(itemgetter(index), rows))) else None
+        for row in rows:
+            data = row[index][:size] if mask is None else mask.excerpt(row[index], 0, size)
+            row[index] = data.translate(_PRINTABLE).decode()
 
 
 class InetSocket(Queue):

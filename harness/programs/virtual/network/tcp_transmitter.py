@@ -5,7 +5,7 @@ from collections import deque
 from typing import Protocol
 
 from harness.programs.virtual.kernel.machine import Machine
-from harness.programs.virtual.network.arrivals import Arrivals, Deliver, Lane, WireRow
+from harness.programs.virtual.network.arrivals import Lane, OpenLane, WireRow
 from harness.programs.virtual.network.links import CLOSE, Network
 from harness.programs.virtual.network.severing import Severing
 from harness.programs.virtual.network.tcp_segments import FIN, RESET, Segment
@@ -37,16 +37,17 @@ class _Socket(Protocol):
 
 class Transmitter:
     __slots__ = (
-        "_awaits_retry", "_has_gap", "_holds", "_lane", "_lanes", "_late_segments", "_severed_by", "_socket",
-        "_withheld", "is_silenced", "last_arrival_ns", "link", "powered_off", "retry_ns", "unsent",
+        "_awaits_retry", "_has_gap", "_holds", "_lane", "_lanes", "_late_segments", "_network", "_severed_by",
+        "_socket", "_withheld", "is_silenced", "last_arrival_ns", "link", "powered_off", "retry_ns", "unsent",
     )  # fmt: skip
 
     def __init__(self, sock: _Socket) -> None:
         self._socket = sock
+        self._network = sock.network
         self.link = sock.network.link(sock.machine, sock.target)
         self._lanes: dict[tuple[int, int], Lane] = {}
         """By the processes at both ends."""
-        self._lane: Lane | None = None
+        self._lane: Lane | OpenLane | None = None
         """The only one, if those make no difference."""
         self.unsent: deque[tuple[int, Segment]] = deque()
         """The segments that are not on the link yet, each with the time of its ``send``."""
@@ -97,7 +98,7 @@ class Transmitter:
         if self.powered_off:
             return
         link = self.link
-        now_ns = link.source.scheduler.now
+        now_ns = self._network.scheduler.now
         if link.is_loopback and not (link.rules.rules or self.unsent or self._late_segments):
             if type(segment) is bytes:
                 link.record(now_ns, now_ns, segment, TCP)
@@ -122,12 +123,11 @@ class Transmitter:
 
     def _put_on_link(self, sent_ns: int, segment: Segment) -> bool:
         """Returns False if the link has lost it."""
-        link = self.link
+        link, network = self.link, self._network
         if self.is_silenced or not (delays := link.delays()):
             return False
         self.retry_ns = FIRST_RETRY_NS
-        network = self._socket.network
-        arrives_ns = network.scheduler.now + (delays[0] if len(delays) == 1 else min(delays))
+        arrives_ns = network.scheduler.now + min(delays)
         if link.is_loopback:
             self._late_segments += 1
         elif self._severed_by or network.severings or link.rules.resetting:
@@ -171,41 +171,40 @@ class Transmitter:
         return data[: nearest.room(self)]
 
     def _deliver(self, sent_ns: int, arrives_ns: int, segment: Segment) -> None:
-        link = self.link
-        network = self._socket.network
         if arrives_ns < self.last_arrival_ns:
             arrives_ns = self.last_arrival_ns
-        send = (self._lane or self._current_lane(network.arrivals)).send if network.arrivals else self._send_directly
+        lane = self._lane or self._current_lane()
         row = None
         if type(segment) is bytes:
             data = segment
             # Split only messages to nodes: a client that mishandles short reads would cause a false violation.
-            may_split = network.split_share and link.target.is_node and not link.is_loopback
-            if may_split and (split := network.split(len(data))):
+            may_split = self._network.split_share and self.link.target.is_node and not self.link.is_loopback
+            if may_split and (split := self._network.split(len(data))):
                 first_bytes, gap_ns = split
-                send(arrives_ns, data[:first_bytes], None)
+                lane.send(arrives_ns, data[:first_bytes], None)
                 arrives_ns += gap_ns
                 segment = data[first_bytes:]
-            row = link.record(sent_ns, arrives_ns, data, TCP)
+            row = self.link.record(sent_ns, arrives_ns, data, TCP)
         self.last_arrival_ns = arrives_ns
-        send(arrives_ns, segment, row)
+        lane.send(arrives_ns, segment, row)
 
-    def _send_directly(self, arrives_ns: int, segment: Segment, row: WireRow | None) -> None:
-        self._socket.machine.scheduler.at(arrives_ns, self._receiver(), segment, row)
-
-    def _current_lane(self, arrivals: Arrivals) -> Lane:
-        sock = self._socket
+    def _current_lane(self) -> Lane | OpenLane:
+        sock, arrivals = self._socket, self._network.arrivals
+        deliver = self._arrive_late if self.link.is_loopback else sock.arrive
+        if arrivals is None:
+            self._lane = OpenLane(self._network.scheduler, deliver)
+            return self._lane
         own_pid, peer_pid = pids = sock.pids() if arrivals.by_process else (0, 0)
         lane = self._lanes.get(pids)
         if lane is None:
-            ends = arrivals.endpoint(sock.machine.number, own_pid), arrivals.endpoint(sock.target.number, peer_pid)
-            lane = self._lanes[pids] = Lane(arrivals, *ends, self._receiver(), connection=self)
-            lane.is_lost = self._is_lost if self.powered_off else None
-            self._lane = None if arrivals.by_process else lane
+            source = arrivals.endpoint(sock.machine.number, own_pid)
+            target = arrivals.endpoint(sock.target.number, peer_pid)
+            lane = self._lanes[pids] = Lane(arrivals, source, target, deliver, self)
+            if self.powered_off:
+                lane.is_lost = self._is_lost
+            if not arrivals.by_process:
+                self._lane = lane
         return lane
-
-    def _receiver(self) -> Deliver:
-        return self._arrive_late if self.link.is_loopback else self._socket.arrive
 
     def _arrive_late(self, segment: Segment, row: WireRow | None) -> None:
         self._late_segments -= 1
