@@ -18,6 +18,8 @@ PLANTED = Path(__file__).with_name("planted")
 SEED = 1
 """The witness knows the trial by its seed, which is 0."""
 RATE = 5
+RUNS_FOR_ALL_FAULTS = 3
+"""A search passes only once each fault of its model has taken effect, which may take so many runs."""
 
 _SYSTEM = """
 
@@ -80,13 +82,14 @@ def attempt(combination, backend, folder, *, is_harmed):
         "JUMPED_CLOCK": str(scenarios.JUMPED_CLOCK.timestamp()),
     }
     system = _plant(PROGRAMS[combination.shape], folder / "program", scenario.declarations, environment, notes)
+    is_search_that_must_pass = scenario.faults is None and not is_harmed
     result = harness.simulate(
         system,
         faults=scenario.faults,
         duration=scenario.duration_s,
         rate=RATE,
         seed=SEED,
-        runs=1,
+        runs=RUNS_FOR_ALL_FAULTS if is_search_that_must_pass else 1,
         jobs=1,
         backend=backend,
         shrink_for=0,
