@@ -283,7 +283,7 @@ def test_message_is_not_counted_again_when_it_arrives():
     links = Links(seed=1)
     links.add([rule("delay")])
     links.fate(0, 1, 0)
-    links.count_arrival(0, 1)
+    links.rules_on[0, 1].count_arrival()
     assert links.so_far(0)["messages"] == 1
 
 
