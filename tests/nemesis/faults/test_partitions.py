@@ -159,6 +159,7 @@ def test_partition_stops_a_message_once_at_its_departure_or_at_its_arrival(in_fl
     between_processes = one_way if shape == "one_way" else inward | outward
     expected = between_processes if inside else pairs
     assert {pair for pair in pairs if cut.stops(*pair)} == (set() if in_flight == "arrive" else expected)
+    assert all((links.rules_on[0, 1].cut_between(*pair) is cut) == cut.stops(*pair) for pair in pairs)
 
 
 @pytest.mark.parametrize(("is_held", "counter"), [(True, "delayed"), (False, "dropped")])
