@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from harness.backends.registry import entry_named
 from harness.checkers.case import Case
-from harness.errors import UserError
+from harness.errors import HarnessFault, UserError
 from harness.programs.checks.facts import FINISHED_NOTE
 from harness.programs.consensus.checkers import learned_lines, validity, votes
 from harness.programs.consensus.checkers.printed_record import quoted, record_of
@@ -70,6 +70,7 @@ def try_out(plan: Plan, backend: str, store: Path) -> Trial:
     trial = _Trial(plan, backend, store)
     try:
         result = trial.in_virtual_time() if entry_named(backend).deterministic else trial.in_real_time()
+        trial.must_have_verdicts()
     finally:
         trial.remove_runs()
     return result
@@ -268,6 +269,17 @@ class _Trial:
         if printed := last_lines(calm.case.run.directory / "logs" / CLIENT_LOG, 1):
             hint += f" Its last line in {CLIENT_LOG} is {quoted(printed[0])}."
         return hint
+
+    def must_have_verdicts(self) -> None:
+        """A failure of the harness may hide a bug that only the trial reaches, so no search may pass after it."""
+        if any(results.violations for results in self._results.values()):
+            return
+        for directory, results in self._results.items():
+            if results.verdict is Verdict.ERROR:
+                del self._results[directory]  # it is kept
+                raise HarnessFault(
+                    f"a run of the trial has no verdict. {results.sentence}\n  Its record is in {directory}"
+                )
 
     def remove_runs(self) -> None:
         for directory in self._results:

@@ -7,7 +7,7 @@ import pytest
 
 import harness
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.errors import UserError
+from harness.errors import HarnessFault, UserError
 from harness.runs.execute import execute
 from harness.runs.workers.deadline import OutOfTime
 
@@ -134,6 +134,18 @@ def test_failure_is_kept_if_the_time_limit_ends_the_trial(tmp_path, monkeypatch)
     system = harmed_in_the_trial(tmp_path, monkeypatch, "panic")
     result = harness.simulate(system, runs=1, jobs=1, fail_fast=True, explain=False, store=tmp_path / "store")
     assert (result.verdict, result.findings[0].rule.partition("/")[0]) == ("FAIL", "crash")
+
+
+def test_no_search_passes_after_the_harness_has_failed_in_the_trial(tmp_path, monkeypatch):
+    def fail_under_faults(procedure):
+        if procedure._run.plan.faults:
+            raise HarnessFault("it hung")
+
+    monkeypatch.setattr("harness.programs.consensus.running.procedure.ConsensusProcedure.settle", fail_under_faults)
+    system = harmed_in_the_trial(tmp_path, monkeypatch, "none")
+    with pytest.raises(HarnessFault, match=r"a run of the trial has no verdict.*it hung") as raised:
+        harness.simulate(system, runs=1, jobs=1, store=tmp_path / "store")
+    assert Path(str(raised.value).rpartition(" is in ")[2], "results.json").is_file()
 
 
 def use_up_the_time(*_):
