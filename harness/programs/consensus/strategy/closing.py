@@ -26,7 +26,7 @@ from nemesis.faults.fault import CLOSING, LONGEST_NS, UNTIL_THE_END
 from nemesis.plan import MILLISECOND
 from nemesis.strategies.explored import KILL_FOR_GOOD, Progress, ThisCampaign
 from nemesis.tolerance.fault_model import ON_DATAGRAMS, named_nodes
-from nemesis.triggers.printed_steps import STEP, VOTE
+from nemesis.triggers.printed_steps import DECIDED, STEP, VOTE
 
 URGENT_RUNS = 3
 PERIOD = 3
@@ -37,6 +37,7 @@ LEADER_SHARE = 0.5
 LOST_REPLIES = "lost replies"
 SENDS = 8
 """A fault on links lasts for so many messages, so that it meets one under any load."""
+DECISIONS = 2
 APART_NS = 2 * MILLISECOND
 _WORDS = {
     "stall": "a thread is held",
@@ -170,9 +171,10 @@ class _Stages:
         params: dict[str, Parameter] = {"probability": 1.0, "limit": 1}
         if kind != "drop":
             params["jitter_ns"] = min(self._scale.unit_ns, LONGEST_NS)
+        # Replies to clients are sends too, but a decision needs messages between the nodes.
+        until = nth(DECISIONS, STEP + DECIDED) if self._program.has_clients else nth(SENDS, SENT)
         for fault in on_links(self._model, kind, self._model.nodes, "both", **params):
-            limit_ns = self._scale.patience_ns
-            yield replace(fault, at_ns=None, trigger=SENT, until=nth(SENDS, SENT), duration_ns=limit_ns)
+            yield replace(fault, at_ns=None, trigger=SENT, until=until, duration_ns=self._scale.patience_ns)
 
     def _restart(self, kind: str) -> Fault:
         model = self._model
