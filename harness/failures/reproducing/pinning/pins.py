@@ -13,6 +13,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
+from copy import copy
 from functools import lru_cache
 from pathlib import Path
 
@@ -238,7 +239,7 @@ class Pins(msgspec.Struct, frozen=True):
 
     def read(self) -> PinList:
         """Readings of the same list share their pins, so change those only within ``updating``."""
-        return self._read(lambda data: msgspec.structs.replace(_decoded_once(data)))
+        return self._read(lambda data: copy(_decoded_once(data)))
 
     def _read(self, decode: Callable[[bytes], PinList]) -> PinList:
         try:
