@@ -11,7 +11,7 @@ from harness.programs.consensus.checkers.served_share import STOPPED_SHARE, has_
 from harness.runs.run import Run
 
 ENOUGH_SHARE = 2 * STOPPED_SHARE
-"""Of the values. It leaves a margin for those that are submitted while the faults are healed."""
+"""The share of the values that must be learned. It leaves a margin for those submitted during the heal."""
 BUDGETS = 2
 """With its overtime, the load may cost this multiple of ``Virtual.max_calls``."""
 

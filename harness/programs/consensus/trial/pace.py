@@ -60,7 +60,7 @@ MAX_CALLS = 40_000
 QUICK_PROBE_CALLS = 16_000
 """A probe run may cost this much, and more only if the program's first value was slow."""
 SECOND_TRY_SHARE = 0.5
-"""Of those calls. A further way to take an agent away helps either soon, or not at all."""
+"""A second try gets this share of the calls, because it either succeeds soon or not at all."""
 POLL_NS = 500 * MILLISECOND
 RETRY_WAIT_NS = 8 * SECOND
 STALL_BUDGETS = 3
