@@ -95,7 +95,7 @@ class Lock:
         else:
             _wake(self._waiters)
 
-    def release(self, _type: object = None, _error: object = None, _traceback: object = None, /) -> None:
+    def release(self) -> None:
         if self._owner is None:
             raise RuntimeError("release unlocked lock")
         self._owner = self._heir = None
@@ -107,7 +107,9 @@ class Lock:
             thread.delay(owed_ns)
 
     __enter__ = acquire
-    __exit__ = release
+
+    def __exit__(self, *_: object) -> None:
+        self.release()
 
     def locked(self) -> bool:
         return self._owner is not None
@@ -136,7 +138,7 @@ class RLock:
         self._count = 1
         return True
 
-    def release(self, _type: object = None, _error: object = None, _traceback: object = None, /) -> None:
+    def release(self) -> None:
         if self._holder is not cpu.thread:
             raise RuntimeError("cannot release un-acquired lock")
         self._count -= 1
@@ -145,7 +147,9 @@ class RLock:
             self._lock.release()
 
     __enter__ = acquire
-    __exit__ = release
+
+    def __exit__(self, *_: object) -> None:
+        self.release()
 
     def locked(self) -> bool:
         return self._holder is not None
