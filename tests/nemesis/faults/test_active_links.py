@@ -122,6 +122,28 @@ def test_partition_applies_before_other_link_faults() -> None:
     assert links.remove(0) == {"links": 1, "messages": 0, "throttled": 0, **told}
 
 
+def test_kept_rules_of_a_link_follow_its_faults() -> None:
+    """The backends take their fast paths while these are empty."""
+    links = Links(seed=1)
+    kept = links.rules_on[0, 1]
+    links.add([rule("delay", fault=0)])
+    assert (len(kept.rules), len(kept.resetting)) == (1, 0)
+    links.add([rule("client_reset", fault=1)])
+    assert (len(kept.rules), len(kept.resetting)) == (2, 1)
+    links.remove(0)
+    links.remove(1)
+    assert (len(kept.rules), len(kept.resetting)) == (0, 0)
+
+
+@pytest.mark.parametrize("in_flight", ["arrive", "lost", "held"])
+def test_partition_counts_a_message_once(in_flight: str) -> None:
+    links = Links(seed=1)
+    links.add([rule("partition", in_flight=in_flight)])
+    links.fate(0, 1, 0)
+    links.rules_on[0, 1].count_arrival()
+    assert links.remove(0)["messages"] == 1
+
+
 def test_ineffective_link_fault_reports_why() -> None:
     def why(*rules: LinkRule, messages: int = 8) -> Any:
         links = Links(seed=1)
