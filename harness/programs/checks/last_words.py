@@ -32,4 +32,7 @@ def without_routine(case: Case, process: str, lines: list[str]) -> list[str]:
     calm = case.logs.last(_ROUTINE_LINES, {process}, -case.started_ns, first_fault_ns - _RECORDING_DELAY_NS)
     texts = frozenset([line.text for line in calm])
     routine = cached_for_run((without_routine, texts), lambda: set(map(masked, texts)))
-    return [line for line in lines if not has_low_level(line) and masked(line) not in routine]
+    important = [line for line in lines if not has_low_level(line)]
+    if not routine:  # masking is slow, and a program that ends by itself may have printed everything in its last second
+        return important
+    return [line for line in important if masked(line) not in routine]
