@@ -52,6 +52,14 @@ def test_gap_that_the_faults_have_left_is_blamed(record):
     assert record.check("catch-up").violations[0].details == {"instance": str(HOLE)}
 
 
+@pytest.mark.parametrize(("voted", "is_advised"), [("NOOP", True), ("lost", False)])
+def test_advice_to_print_no_ops_depends_on_the_vote_in_the_gap(record, voted, is_advised):
+    record.declared |= VOTES
+    record.log(4, f"accepted {HOLE} 1 {voted}", NODES[:1])
+    decide_all(record)
+    assert ("leave out no-ops" in record.check("catch-up").summary) == is_advised
+
+
 @pytest.mark.parametrize(("filled_s", "expected"), [(14, Verdict.PASS), (None, Verdict.INCONCLUSIVE)])
 def test_gap_has_the_recovery_time_to_be_filled(record, filled_s, expected):
     decide_all(record, late=LATE[:12])

@@ -72,6 +72,7 @@ def test_verdict_and_counts_follow_from_the_lines(declared, tmp_path):
         compared = sum(len({line.node for line in own}) > 1 for own in by_instance.values())
         assert {violation.details["instance"] for violation in result.violations} == disputed, lines
         assert (result.stats["slots"], result.stats["compared"]) == (len(by_instance), compared), lines
+        assert not (compared and result.coverage.why), lines
         undisputed = Verdict.PASS if compared else Verdict.INCONCLUSIVE
         assert result.verdict is (Verdict.FAIL if disputed else undisputed), lines
         for violation in result.violations:

@@ -9,6 +9,7 @@ from harness.checkers.properties import decide
 from harness.programs.checks.facts import FINISHED_NOTE
 from harness.programs.consensus.checkers import liveness, quiet_periods, stall_advice
 from harness.programs.consensus.checkers.demands import consensus_demands
+from harness.programs.consensus.checkers.known_quorums import REMOVED_NOTE
 from harness.record.excuses import UNLEARNED_INSTANCE, Excuse
 from harness.record.outage_causes import HOST_STALLS
 from harness.record.properties import Property, Status
@@ -763,3 +764,49 @@ def test_learner_that_needed_new_values_to_catch_up_gets_a_warning(run, skips_in
     (excuse,) = CATCH_UP(run.case()).excused
     assert "n3 did not catch up until new values were submitted at 11.000 s" in excuse.example
     assert ("snapshot" in excuse.example) == skips_instances
+
+
+def test_last_value_may_be_learned_at_the_moment_of_its_submission(run):
+    run.log(1, "submitting a")
+    run.log(1, "learned 0 a", NODES)
+    assert run.status(Property.PROGRESS) is Status.CHECKED
+
+
+def test_removal_of_another_node_does_not_excuse_a_learner_that_is_stuck_between_faults(run):
+    run.declared["restarts"] = True
+    run.note(9.2, REMOVED_NOTE, ever=["n2"])
+    run.fault("kill", "n3", 9, 9.1)
+    for instance, at_s in enumerate([*(half / 2 for half in range(2, 19)), 12]):
+        run.decide(at_s, instance, f"v{instance}", NODES[:2])
+        caught_up_s = 9.5 if 1 < at_s < 9.5 else at_s
+        run.log(caught_up_s, f"learned {instance} v{instance}", ("n3",))
+    assert run.verdict(CATCH_UP) is Verdict.FAIL
+
+
+@pytest.mark.parametrize("is_killed", [True, False])
+def test_learner_that_was_killed_before_its_first_line_owes_no_older_instance(run, is_killed):
+    run.declared["learned"] = r"(?P<agent>\w+) learned (?P<instance>\d+) (?P<value>.*)"
+    for instance, (at_s, value) in enumerate([(1, "a"), (12, "b")]):
+        run.log(at_s - 0.1, f"submitting {value}", ("n2",))
+        run.log(at_s, f"s learned {instance} {value}", NODES[1:])
+    note_author(run.directory / "logs/n1.1.log", 0, 2)
+    run.log(12, "r learned 1 b")
+    if is_killed:
+        run.fault("kill", "n1", 3, 3)
+        run.rows[-2].evidence.update({HIT: {"n1": {"pid": 1}}, "own_agents": [{"name": "r", "pid": 1}]})
+    learners = [_agent(1, "Learner"), _agent(2, "Learner", "learned")]
+    run.note(31, "own_agents", processes=[learner | {"names": ["r"]} for learner in learners], unmapped=[])
+    assert run.verdict(CATCH_UP) is (Verdict.PASS if is_killed else Verdict.FAIL)
+
+
+@pytest.mark.parametrize(
+    ("steps", "expected"), [(["accepted"], Verdict.FAIL), (["accepted", "learned"], Verdict.INCONCLUSIVE)]
+)
+def test_killed_acceptor_may_have_taken_the_last_value_only_if_it_also_learns(run, steps, expected):
+    run.declared |= VOTES | {"acceptors": 3}
+    run.decide(1, 0, "a")
+    run.log(11, "submitting b")
+    run.fault("kill", "n1", 3, 3)
+    run.rows[-2].evidence.update({HIT: {"n1": {"pid": 1}}, "own_agents": [{"name": "agent1", "pid": 1}]})
+    run.note(31, "own_agents", processes=[_agent(pid, "Node", *steps) for pid in (1, 2, 3)], unmapped=[])
+    assert run.verdict(PROGRESS) is expected

@@ -2,10 +2,11 @@
 
 import pytest
 
+from harness.programs.consensus.checkers.known_quorums import REMOVED_NOTE
 from harness.programs.consensus.checkers.liveness import check_catch_up, check_progress
 from harness.record.excuses import SILENT_AGENT
 from harness.record.results import Verdict
-from harness.record.rows import SUBMISSIONS, Operation, RowWriter
+from harness.record.rows import SUBMISSIONS, FaultEvent, Operation, RowWriter
 from tests.guilty_twins import guilty_twin
 from tests.harness.programs.consensus.checkers.test_checks import NODES, VOTES, Record, ns
 
@@ -73,3 +74,8 @@ def test_request_that_is_received_after_the_faults_must_be_learned_too(run):
     run.log(10.5, "received dropped", ("n1",))
     play(run, **ALL)
     assert [violation.rule for violation in check_progress(run.case()).violations] == ["progress/lost-request"]
+
+
+def test_acceptor_that_was_removed_from_the_cluster_may_be_silent(run):
+    run.rows.append(FaultEvent(ns(6), "note", -1, REMOVED_NOTE, (), {"ever": ["n3"]}))
+    assert play(run, **ALL | {"late_voters": NODES[:2]}).verdict is Verdict.PASS

@@ -111,6 +111,11 @@ def test_lines_of_two_threads_are_in_order_only_across_a_rest(record, script, ex
     assert record.result() == expected
 
 
+def test_lines_of_an_acceptor_that_stores_nothing_are_in_order_across_a_receive(record):
+    record.do("n1", "receive, promised 9, send, receive, accepted 0 5 x, send, receive")
+    assert record.result() == "promise/broken"
+
+
 HANDED_OVER = "receive, store, wake, {0}:sync, timed_wait"
 SYNCED = "{0}:pass, receive, {1}, send, timed_wait"
 

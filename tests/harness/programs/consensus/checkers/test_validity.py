@@ -239,3 +239,7 @@ def test_log_without_the_values_of_the_clients_is_no_evidence(record, entries, o
     assert ("let them print those" in result.summary) == is_suspicious
     assert not result.violations
     assert result.verdict is Verdict.INCONCLUSIVE or not result.coverage.checked
+
+
+def test_no_other_check_stands_in_if_a_program_without_clients_submits_nothing(record):
+    assert not validity.demand(record.case()).stand_ins
