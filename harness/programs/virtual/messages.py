@@ -9,6 +9,8 @@
 The cluster stands still from a reply to the next request.
 """
 
+import os
+import pickle
 import socket
 from enum import StrEnum
 from pathlib import Path
@@ -42,6 +44,32 @@ TRAFFIC_MARK = "traffic mark"
 MESSAGES_PER_MARK = 500
 BUSY_LOOP = "a busy loop on"
 """How the warning about a busy loop begins."""
+_HEADER_BYTES = 4
+
+
+def send_message(connection: int, message: object) -> None:
+    """Like ``multiprocessing``'s ``Connection.send``, at a third of its cost."""
+    pickled = pickle.dumps(message)
+    data = len(pickled).to_bytes(_HEADER_BYTES) + pickled
+    sent = os.write(connection, data)
+    while sent < len(data):
+        sent += os.write(connection, memoryview(data)[sent:])
+
+
+def receive_message(connection: int) -> Any:
+    """Raises EOFError. It reads no further than the message, since a descriptor may follow."""
+    size = int.from_bytes(_read(connection, _HEADER_BYTES))
+    return pickle.loads(_read(connection, size))
+
+
+def _read(connection: int, size: int) -> bytes:
+    parts = []
+    while part := os.read(connection, size):
+        parts.append(part)
+        size -= len(part)
+        if not size:
+            return b"".join(parts)
+    raise EOFError
 
 
 # -- from the harness
@@ -97,7 +125,7 @@ class Setup(NamedTuple):
     """An empty directory for the bytes of the disks, if the run cannot mount its own."""
 
 
-class Request(NamedTuple):
+class Request(msgspec.Struct, frozen=True):
     """A call of one of the ``Simulation``'s methods, such as ``network.links.activate``. See ``remote.py``."""
 
     method: str
@@ -197,7 +225,7 @@ class ThreadEnded(NamedTuple):
     """When it last printed something, the latest last."""
 
 
-class Reply(NamedTuple):
+class Reply(msgspec.Struct, frozen=True):
     """The answer to a ``Request``, with all that happened while the tracer carried it out."""
 
     result: Any
@@ -208,20 +236,19 @@ class Reply(NamedTuple):
     logged: tuple[tuple[int, str], ...] = ()
     """The node and name of each of the system's ``log_events``, even if no trigger waits for it."""
     accidents: tuple[Accident, ...] = ()
-    steps: tuple[PrintedStep, ...] = ()
     ended_children: tuple[ChildEnded | ThreadEnded, ...] = ()
     calls: int = 0
     """The system calls of all nodes and clients so far."""
+    steps: tuple[PrintedStep, ...] = ()
 
     def packed(self) -> tuple[Any, ...]:
         """Pickle is slow to find a class, and slow with the many steps."""
-        result, now_ns, events, ended, logged, accidents, steps, ended_children, calls = self
-        return result, now_ns, events, ended, logged, accidents, msgspec.msgpack.encode(steps), ended_children, calls
+        return msgspec.structs.astuple(self)[:-1], msgspec.msgpack.encode(self.steps)
 
     @staticmethod
     def unpacked(fields: tuple[Any, ...]) -> Reply:
-        result, now_ns, events, ended, logged, accidents, steps, ended_children, calls = fields
-        return Reply(result, now_ns, events, ended, logged, accidents, _STEPS.decode(steps), ended_children, calls)
+        others, steps = fields
+        return Reply(*others, steps=_STEPS.decode(steps))  # type: ignore[misc]
 
 
 _STEPS = msgspec.msgpack.Decoder(tuple[PrintedStep, ...])

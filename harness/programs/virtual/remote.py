@@ -44,6 +44,7 @@ class Forwarded[Part, **Parameters, Result]:
             result: Result = remote.send(Request(path, arguments, keywords, self.is_postponed))
             return result
 
+        vars(remote)[self._name] = call  # later look-ups find this first
         return call
 
 

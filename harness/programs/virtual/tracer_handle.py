@@ -5,7 +5,6 @@ Tracers are forked by a launcher process (``tracer/main.py``) that exits with th
 
 import atexit
 import os
-import pickle
 import select
 import signal
 import socket
@@ -14,7 +13,7 @@ import sys
 import threading
 from collections.abc import Callable
 from contextlib import suppress
-from multiprocessing.connection import Connection, wait
+from multiprocessing.connection import wait
 from pathlib import Path
 from typing import Any, NamedTuple, NoReturn
 
@@ -34,6 +33,8 @@ from harness.programs.virtual.messages import (
     Setup,
     Unsupported,
     receive_descriptor,
+    receive_message,
+    send_message,
 )
 from harness.programs.virtual.python_compiler import PythonCompiler
 from harness.programs.virtual.questions import (
@@ -175,7 +176,6 @@ class Tracer:
 
     def __init__(self, packages: tuple[str, ...]) -> None:
         self._socket, far = socket.socketpair()
-        self._connection = Connection(os.dup(self._socket.fileno()))
         self._heartbeat_pipe, heartbeat_writer = os.pipe()
         lifeline_reader, self._lifeline = os.pipe()
         self._readable = select.poll()
@@ -224,7 +224,7 @@ class Tracer:
 
     def _send(self, message: object) -> None:
         try:
-            self._connection.send(message)
+            send_message(self._socket.fileno(), message)
         except ConnectionError:
             raise RunDisturbed(TRACER_KILLED) from None
 
@@ -234,11 +234,13 @@ class Tracer:
             self.reply = Reply(None, self.reply.now_ns, [], [], calls=self.reply.calls)
             return None
         requests, self._unsent = self._unsent, []
-        with suppress(OSError):  # if the tracer has ended, its last message says why
-            self._connection.send_bytes(pickle.dumps(requests))
+        try:
+            send_message(self._socket.fileno(), requests)
             for argument in request.arguments:
                 if type(argument) is Descriptor:
                     socket.send_fds(self._socket, [b"!"], [argument])
+        except OSError:
+            pass  # if the tracer has ended, its last message says why
         self.reply = self._receive()
         return self.reply.result
 
@@ -282,7 +284,7 @@ class Tracer:
                 break
             self.heartbeats += 1
         try:
-            message: Reply | Binary | Exception = pickle.loads(self._connection.recv_bytes())
+            message: Reply | Binary | Exception = receive_message(self._socket.fileno())
         except EOFError, OSError:
             raise RunDisturbed(TRACER_KILLED) from None
         return Reply.unpacked(message) if type(message) is tuple else message
@@ -310,7 +312,6 @@ class Tracer:
     def close(self) -> None:
         self._charge_and_kill()
         self._compiler.close()
-        self._connection.close()
         self._socket.close()
         os.close(self._heartbeat_pipe)
         os.close(self._lifeline)

@@ -156,9 +156,9 @@ class Simulation(ABC):
             self.ended[:],
             tuple(self.logged),
             tuple(self.accidents),
-            self.step_finder.take() if self.step_finder else (),
             self.child_ends.take(),
             self.calls_so_far(),
+            self.step_finder.take() if self.step_finder else (),
         )
         self.scheduler.events.clear()
         self.ended.clear()
