@@ -62,6 +62,9 @@ class ClientProcesses:
         self._trust = trust_in(system, cluster)
         self._logs = directory / "logs"
         self._wait = wait
+        self._counted: dict[str, Any] = {}
+        """The report from which ``_totals`` come."""
+        self._totals: dict[str, int] = {}
         self.load: Helper | None = None
         self.probe: Helper | None = None
         self.nodes: dict[str, str] = {}
@@ -150,7 +153,11 @@ class ClientProcesses:
         return bool(self.report)
 
     def totals(self) -> dict[str, int] | None:
-        return {name: count for name, count in self._current().items() if isinstance(count, int)} or None
+        report = self._current()
+        if report is not self._counted:
+            self._counted = report
+            self._totals = {name: count for name, count in report.items() if isinstance(count, int)}
+        return self._totals.copy() or None
 
     def final_reads(self) -> dict[str, str]:
         return dict(self._current().get("read_back", {}))

@@ -20,6 +20,8 @@ Not injected: damaged messages (a frame arrives whole or not at all), and loss i
 
 from collections import defaultdict
 from collections.abc import Sequence
+from functools import cache
+from itertools import filterfalse
 from operator import attrgetter
 from typing import NamedTuple
 
@@ -31,11 +33,16 @@ from nemesis.faults.partition import Cut
 
 UNTOUCHED = (0,)
 LOST: tuple[int, ...] = ()
+_ONLY_DELAYS = attrgetter("only_delays")
+_IS_ONLY_IN_PIPES = attrgetter("is_only_in_pipes")
+_ACTS_ON_ARRIVAL = attrgetter("acts_on_arrival")
+_MAY_RESET = attrgetter("may_reset")
 
 
-def effect_names() -> list[str]:
+@cache
+def effect_names() -> tuple[str, ...]:
     """Counts in the evidence of a link fault that show an effect. If all are zero, it affected no message."""
-    return list(dict.fromkeys(kind.on_messages.effect for kind in KINDS.values() if kind.on_messages is not None))
+    return tuple(dict.fromkeys(kind.on_messages.effect for kind in KINDS.values() if kind.on_messages is not None))
 
 
 def _on_messages(kind: str) -> type[OnMessages]:
@@ -88,11 +95,11 @@ class LinkRules:
 
     def set(self, rules: tuple[OnMessages, ...]) -> None:
         self.rules = rules
-        self._in_pipes = [rule for rule in rules if rule.only_delays]
-        self._on_packets = [rule for rule in rules if not (rule.inside and rule.only_delays)]
-        self.on_send = [rule for rule in self._on_packets if not rule.acts_on_arrival]
-        self.resetting = [rule for rule in rules if rule.may_reset]
-        self.cuts = [rule for rule in rules if rule.acts_on_arrival and isinstance(rule, Cut)]
+        self._in_pipes = list(filter(_ONLY_DELAYS, rules))
+        self._on_packets = list(filterfalse(_IS_ONLY_IN_PIPES, rules))
+        self.on_send = list(filterfalse(_ACTS_ON_ARRIVAL, self._on_packets))
+        self.resetting = list(filter(_MAY_RESET, rules))
+        self.cuts = [rule for rule in filter(_ACTS_ON_ARRIVAL, rules) if isinstance(rule, Cut)]
         """The partitions that act at the end of the link."""
 
     def copies(self, now_ns: int) -> list[int]:

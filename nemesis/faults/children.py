@@ -21,9 +21,9 @@ _LISTED_CHILDREN = 12
 
 
 def _host(nodes: Nodes) -> ChildHost:
-    if not isinstance(nodes.backend, ChildHost):
+    if nodes.child_host is None:
         raise NotSupported("this backend cannot reach single processes; use a system file with `command`")
-    return nodes.backend
+    return nodes.child_host
 
 
 def children_of(nodes: Nodes, node: int) -> list[Child]:
@@ -32,7 +32,7 @@ def children_of(nodes: Nodes, node: int) -> list[Child]:
 
 
 def _release(active: Active, nodes: Nodes) -> Evidence:
-    return nodes.backend.release_processes(active.index) if isinstance(nodes.backend, ChildHost) else {}
+    return nodes.child_host.release_processes(active.index) if nodes.child_host else {}
 
 
 def _count(title: str, children: Sequence[Child]) -> int:

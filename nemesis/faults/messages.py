@@ -93,6 +93,7 @@ class OnMessages:
         self.inside = set(pids_in(rule.params.get(PROCESSES, "")))
         """Within one node: the processes whose Queues and Pipes the fault affects. Empty if it affects the whole link."""
         self._peers = set(pids_in(rule.params.get(PEER_PROCESSES, "")))
+        self.is_only_in_pipes = self.only_delays and bool(self.inside)
         self._way = rule.params.get("way")
         self._key = key
         self.draw: Draw = self._draw_first
@@ -226,7 +227,8 @@ def touched(agents: Sequence[AgentView], targets: Sequence[int], *, way: str, pe
     for target, other in product(targets, others):
         if target == other:
             continue
-        outward = (target, other)
-        inward = (other, target)
-        links += {"out": [outward], "in": [inward], "both": [outward, inward]}[way]
+        if way != "in":
+            links.append((target, other))
+        if way != "out":
+            links.append((other, target))
     return list(dict.fromkeys(links))  # a link between two targets was added twice

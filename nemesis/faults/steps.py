@@ -1,6 +1,7 @@
 """How faults are injected and healed. Each fault kind has a ``Steps`` object; this file has the shared ones."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import cached_property
 from typing import Any, NamedTuple
 
 import msgspec
@@ -8,6 +9,7 @@ import msgspec
 from nemesis.backend_interface import AgentView, Evidence, FaultHost, NotSupported, Parameter
 from nemesis.draws import Draw, below
 from nemesis.faults.fault import Fault
+from nemesis.targets.child_processes import ChildHost
 lazy from nemesis.processes import ProcessFaults, Victim
 lazy from nemesis.targets.agents import AgentDirectory
 
@@ -78,6 +80,11 @@ class Nodes:
         self.agents: AgentDirectory | None = None
         """Set if the only node starts the agents of a consensus program."""
         self._restarting = restarting
+
+    @cached_property
+    def child_host(self) -> ChildHost | None:
+        """The backend, if it can reach single processes."""
+        return self.backend if isinstance(self.backend, ChildHost) else None
 
     def gone(self) -> frozenset[int]:
         """The nodes that are down for good."""

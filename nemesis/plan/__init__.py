@@ -6,6 +6,7 @@ Import their types from here too; ``data.py`` defines them.
 import json
 import re
 from collections.abc import Callable
+from functools import cache
 from itertools import islice
 from pathlib import Path
 from typing import Any, get_args, get_type_hints
@@ -235,8 +236,14 @@ def scaled(plan: Plan, factor: float) -> Plan:
 
 def _scaled_times[Timed: msgspec.Struct](record: Timed, factor: float) -> Timed:
     """Scale the fields that hold nanoseconds, except for None and -1 ("forever")."""
-    times = {name: getattr(record, name) or 0 for name in record.__struct_fields__ if "_ns" in name}
-    return msgspec.structs.replace(record, **{name: round(ns * factor) for name, ns in times.items() if ns > 0})
+    names = _time_fields(record.__struct_fields__)
+    times = {name: round(ns * factor) for name in names if (ns := getattr(record, name)) and ns > 0}
+    return msgspec.structs.replace(record, **times)
+
+
+@cache
+def _time_fields(names: tuple[str, ...]) -> list[str]:
+    return [name for name in names if "_ns" in name]
 
 
 def _scaled_costs(costs: Costs, factor: float) -> Costs:

@@ -134,6 +134,8 @@ class ChainedScheduler(Scheduler):
         """The faults that have ended because their episode was left behind."""
         self.seems_stuck = False
         """Whether a wait for ``step:caught-up`` has reached its limit."""
+        self._until_caught_up: set[int] = set()
+        """The faults that wait, or have waited, for that event."""
         self._load_order = RELEASE
         self._lock_watch = LockWatch()
         self.stages: Stages | None = None
@@ -156,7 +158,7 @@ class ChainedScheduler(Scheduler):
         return self.stages.step_waits(awaits_catch_up=self._awaits_catch_up()) if self.stages else ()
 
     def _awaits_catch_up(self) -> bool:
-        return any(awaits_catch_up(active.fault) for active in self._active.values())
+        return not self._until_caught_up.isdisjoint(self._active)
 
     def _arm_later(self, index: int) -> None:
         self._windows.add(self.backend.now_ns() + self.plan.faults[index].wait_ns, ARM, index)
@@ -184,7 +186,7 @@ class ChainedScheduler(Scheduler):
             times += [time_ns - LOOK_AHEAD_NS for time_ns in self._starts_ns()]
         if self._needs_samples():
             times.append(self._next_sample_ns)
-        return min((time_ns for time_ns in times if time_ns is not None), default=None)
+        return min([time_ns for time_ns in times if time_ns is not None], default=None)
 
     def is_finished(self) -> bool:
         """Whether a plan with episodes has nothing left to begin or to end."""
@@ -253,22 +255,25 @@ class ChainedScheduler(Scheduler):
             self._end_finished_episode()
         elif self.stages is not None and not self.healed:
             for step, events in self.stages.new_steps(self._active):
-                if self._may_matter(events):
+                is_awaited = self._is_awaited(events)
+                if is_awaited:
                     self._observe_step(step, events, now_ns)
+                if is_awaited or _DECIDED in events:
                     self._end_finished_episode()
                     self._pace_load()
             self._pace_load()
 
-    def _may_matter(self, events: list[str]) -> bool:
-        is_awaited = not self._triggers.watched_kinds.isdisjoint(events)
-        return is_awaited or _DECIDED in events or not self._end_triggers.watched_kinds.isdisjoint(events)
+    def _is_awaited(self, events: list[str]) -> bool:
+        return not (
+            self._triggers.watched_kinds.isdisjoint(events) and self._end_triggers.watched_kinds.isdisjoint(events)
+        )
 
     def _pace_load(self) -> None:
         if self.stages is None:
             return
         order = RELEASE
         if self._awaits_catch_up():
-            order = HOLD if self.stages.catch_up.has_enough_decisions else TRICKLE
+            order = TRICKLE if self.stages.catch_up.missing_decisions else HOLD
         if order != self._load_order:
             self._load_order = order
             cast(ClientHost, self.backend).send_to_clients(order)
@@ -426,6 +431,8 @@ class ChainedScheduler(Scheduler):
         if planned.spares_locks and self._waits_for_locks(index, now_ns, trigger_node):
             return
         self._cancel_verification(f"fault {index} ({planned.kind}) began")
+        if awaits_catch_up(planned):
+            self._until_caught_up.add(index)
         # Find this node first: the injection may change which nodes the target selects.
         event_node = self._event_node(index, trigger_node) if planned.name else None
         super()._begin(index, now_ns, trigger_node)

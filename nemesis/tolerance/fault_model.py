@@ -1,6 +1,7 @@
 """The faults that a consensus program claims to tolerate."""
 
 from collections.abc import Collection, Iterable
+from itertools import chain
 
 import msgspec
 
@@ -55,7 +56,7 @@ class FaultModel(msgspec.Struct, frozen=True):
 
     @property
     def nodes(self) -> list[str]:
-        return [node for nodes in self.roles.values() for node in nodes]
+        return list(chain.from_iterable(self.roles.values()))
 
     @property
     def is_one_program(self) -> bool:

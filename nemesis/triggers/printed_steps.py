@@ -128,7 +128,7 @@ class PrintedStepHost(Protocol):
 
 
 def pids_in(argument: object) -> list[int]:
-    return [int(pid) for pid in str(argument).split(",") if pid]
+    return list(map(int, filter(None, str(argument).split(","))))
 
 
 def is_step(event_or_target: str) -> bool:

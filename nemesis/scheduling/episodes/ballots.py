@@ -33,6 +33,10 @@ class Declared(NamedTuple):
 class Ballots:
     def __init__(self, declared: Declared) -> None:
         self._declared = declared
+        model = declared.model
+        self._roles = [model.role_of(node) for node in model.nodes]
+        self._is_one_program = model.is_one_program
+        self._takers = {number for number, node in enumerate(model.nodes) if node in model.takers}
         self._agents: dict[tuple[str, str, str], dict[_Agent, None]] = defaultdict(dict)
         """(kind of step, instance, ballot) -> the agents that have taken it, in order."""
         self._ballots: dict[str, dict[str, None]] = defaultdict(dict)
@@ -52,7 +56,7 @@ class Ballots:
         """Each acceptor's latest promise or vote."""
         self.learners: dict[Party, None] = {}
         self._acceptor_count = 0
-        self._quorums = (0, 0)
+        self._promise_quorum = self._vote_quorum = 0
         self._processes: dict[tuple[bool, str], Party] = {}
         """(Whether it learns, its printed name) -> an agent's latest process."""
 
@@ -77,38 +81,47 @@ class Ballots:
         """Returns the events that the step is, in any instance. A line that is printed again is none."""
         if step.kind == printed_steps.REPLIED:
             return self._add_reply(step)
-        if step.party.pid and step.agent:
+        party = step.party
+        if party.pid and step.agent:
             self._forget_predecessor(step)
         agents = self._agents[step.kind, step.instance, step.ballot]
-        if (step.party, step.agent) in agents:
+        agent = (party, step.agent)
+        if agent in agents:
             return []
-        agents[step.party, step.agent] = None
-        self._ages.setdefault(step.instance, len(self._ages))
+        agents[agent] = None
+        position = len(agents)
+        if position == 1:
+            self._ages.setdefault(step.instance, len(self._ages))
         if step.kind == LEARNED:
-            self.learners[step.party] = None
-            if len(agents) == 1:
-                self._repliers.clear()
-            return (
-                [printed_steps.FIRST_LEARNER, printed_steps.DECIDED]
-                if len(agents) == 1
-                else [printed_steps.NEXT_LEARNER]
-            )
-        is_new_acceptor = step.party not in self.latest
-        self.latest[step.party] = step
+            self.learners[party] = None
+            if position > 1:
+                return [printed_steps.NEXT_LEARNER]
+            self._repliers.clear()
+            return [printed_steps.FIRST_LEARNER, printed_steps.DECIDED]
+        is_new_acceptor = party not in self.latest
+        self.latest[party] = step
         if is_new_acceptor:
             self._acceptor_count = len(self.acceptors())
-            self._quorums = self.quorums()
-        self._askers[step.ballot][step.party] = step.senders[0] if step.senders else None
-        promise_quorum, vote_quorum = self._quorums
-        if step.kind == PROMISED:
-            sizes = {printed_steps.PROMISE: 1, printed_steps.PROMISE_QUORUM: promise_quorum}
-            has_won = not step.instance and len(agents) == promise_quorum
-            if has_won and not (self._leading and self.is_below(step.ballot, self._leading)):
+            self._promise_quorum, self._vote_quorum = self.quorums()
+        self._askers[step.ballot][party] = step.senders[0] if step.senders else None
+        return self._add_promise(step, position) if step.kind == PROMISED else self._add_vote(step, position)
+
+    def _add_promise(self, step: PrintedStep, position: int) -> list[str]:
+        events = [printed_steps.PROMISE] if position == 1 else []
+        if position == self._promise_quorum:
+            events.append(printed_steps.PROMISE_QUORUM)
+            if not step.instance and not (self._leading and self.is_below(step.ballot, self._leading)):
                 self._leading = step.ballot
-        else:
+        return events
+
+    def _add_vote(self, step: PrintedStep, position: int) -> list[str]:
+        events = []
+        if position == 1:
+            events.append(printed_steps.VOTE)
             self._ballots[step.instance][step.ballot] = None
-            sizes = {printed_steps.VOTE: 1, printed_steps.QUORUM: vote_quorum}
-        return [event for event, size in sizes.items() if len(agents) == size]
+        if position == self._vote_quorum:
+            events.append(printed_steps.QUORUM)
+        return events
 
     def _forget_predecessor(self, step: PrintedStep) -> None:
         """An agent of one program that was started again is another process, but no further acceptor or learner."""
@@ -131,19 +144,17 @@ class Ballots:
         return [printed_steps.REPLY, printed_steps.NEXT_ROUND] if is_next_round else [printed_steps.REPLY]
 
     def role_of(self, party: Party) -> str:
-        model = self._declared.model
-        return model.role_of(model.nodes[party.node])
+        return self._roles[party.node]
 
     def acceptors(self) -> list[Party]:
         """The silent nodes of their roles count too."""
         return self.with_peers(list(self.latest))
 
     def with_peers(self, parties: list[Party]) -> list[Party]:
-        model = self._declared.model
-        if model.is_one_program:
+        if self._is_one_program:
             return parties
         roles = set(map(self.role_of, parties))
-        return [Party(number) for number, node in enumerate(model.nodes) if model.role_of(node) in roles]
+        return [Party(number) for number, role in enumerate(self._roles) if role in roles]
 
     def acceptor_count(self) -> int:
         return self._declared.acceptors or self._acceptor_count
@@ -186,15 +197,14 @@ class Ballots:
         A lone step is its author's own if that takes values, because a leader votes before its request has arrived.
         """
         askers = self._askers[ballot]
-        explained = Counter(askers.keys()) + Counter(filter(None, askers.values()))
+        explained = Counter([*askers, *filter(None, askers.values())])
         return max(
             explained, key=lambda party: (explained[party], self.takes_values(party), self._is_own(party, ballot))
         )
 
     def _is_own(self, party: Party, ballot: str) -> bool:
         """Breaks a tie. The roles of processes are unknown, and they are usually separate."""
-        return (party in self._askers[ballot]) != self._declared.model.is_one_program
+        return (party in self._askers[ballot]) != self._is_one_program
 
     def takes_values(self, party: Party) -> bool:
-        model = self._declared.model
-        return not model.is_one_program and model.nodes[party.node] in model.takers
+        return not self._is_one_program and party.node in self._takers

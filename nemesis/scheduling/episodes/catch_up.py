@@ -1,7 +1,5 @@
 """Follows how far the learners are, for the event ``step:caught-up``."""
 
-from collections.abc import Callable
-
 from nemesis.triggers.printed_steps import Party, PrintedStep
 
 ENOUGH_DECISIONS = 2
@@ -14,26 +12,32 @@ class CatchUp:
         self._needs_all = needs_all
         self._positions: dict[str, int] = {}
         """Instance -> how many others had been decided before it."""
-        self._furthest: dict[tuple[int, str], int] = {}
-        """Each learner's highest position. An agent of one program keeps its name when it gets a new process."""
         self._parties: dict[tuple[int, str], Party] = {}
+        """By the learner's node and name. An agent of one program keeps its name when it gets a new process."""
         self._goal = 0
+        self._behind: set[tuple[int, str]] = set()
 
     def begin(self) -> None:
         """Only the instances that are decided from now on count."""
         self._goal = len(self._positions)
+        self._behind = set(self._parties)
 
     @property
-    def has_enough_decisions(self) -> bool:
-        return len(self._positions) - self._goal >= ENOUGH_DECISIONS
+    def missing_decisions(self) -> int:
+        return max(0, ENOUGH_DECISIONS + self._goal - len(self._positions))
 
-    def add(self, step: PrintedStep, is_running: Callable[[Party], bool]) -> bool:
-        """Returns whether the learner's step is the event."""
+    def awaited_learners(self) -> list[Party]:
+        """The event needs a step of each of these, if it is running."""
+        return [self._parties[learner] for learner in sorted(self._behind)] if self._needs_all and self._behind else []
+
+    def add(self, step: PrintedStep) -> bool:
+        """Returns whether the learner has printed an instance that counts."""
         position = self._positions.setdefault(step.instance, len(self._positions))
         learner = (step.party.node, step.agent if step.party.pid else "")
+        counts = position >= self._goal
+        if counts:
+            self._behind.discard(learner)
+        elif learner not in self._parties:
+            self._behind.add(learner)
         self._parties[learner] = step.party
-        self._furthest[learner] = max(position, self._furthest.get(learner, 0))
-        if position < self._goal:
-            return False
-        behind = (self._parties[one] for one, furthest in self._furthest.items() if furthest < self._goal)
-        return not self._needs_all or not any(map(is_running, behind))
+        return counts

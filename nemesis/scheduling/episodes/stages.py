@@ -13,10 +13,10 @@ Rules
 * A stage at ``step:decided`` chooses no instance. Until one is chosen, the episode waits for all that its trigger counts.
 """
 
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, field
-from functools import partial
+from functools import lru_cache
 from itertools import chain, groupby
 from typing import cast
 
@@ -57,6 +57,8 @@ class _Episode:
     faults: list[int]
     stages: deque[list[int]]
     """The faults of the stages that have not fired."""
+    passing: list[int]
+    """Its faults, except for those that last until the end."""
     has_begun: bool = False
     instance: str = ""
     ballots: set[str] = field(default_factory=set)
@@ -71,7 +73,8 @@ def _episodes_of(plan: Plan) -> Iterator[_Episode]:
     indexes.sort(key=lambda index: (faults[index].episode, faults[index].stage))
     for _, group in groupby(indexes, key=lambda index: faults[index].episode):
         own = list(group)
-        yield _Episode(own, deque(list(stage) for _, stage in groupby(own, key=lambda index: faults[index].stage)))
+        stages = deque(list(stage) for _, stage in groupby(own, key=lambda index: faults[index].stage))
+        yield _Episode(own, stages, passing=[index for index in own if not _lasts(faults[index])])
 
 
 class Stages:
@@ -93,6 +96,11 @@ class Stages:
         self._targets = StepTargets(declared, self._ballots, plan.seed)
         self.catch_up = CatchUp(needs_all=declared.claims_catch_up)
         self._away: dict[int, list[Party]] = {}
+        """Fault -> the agents that it takes away."""
+        self._absences: defaultdict[Party, set[int]] = defaultdict(set)
+        """The reverse."""
+        self._counted_events = 0
+        """The highest count in the triggers of the next stage."""
         self._postponed: dict[tuple[str, str, str], list[str]] = {}
         """(kind of step, instance, ballot) -> the events that absent agents have caused."""
         self.aimed: dict[int, Fault] = {}
@@ -152,6 +160,7 @@ class Stages:
         if not self._is_closing(current):
             self._drop(chain.from_iterable(current.stages), "had not fired when the closing episodes were due")
             current.stages.clear()
+            self._counted_events = 0
             current.has_begun = True
         self._skipped += [episode for episode in later if not self._is_closing(episode)]
         self._episodes = deque([current, *filter(self._is_closing, later)])
@@ -167,8 +176,10 @@ class Stages:
         self._arm()
 
     def _arm(self) -> None:
+        self._counted_events = 0
         for index in self._next_stage():
             fault = self._plan.faults[index]
+            self._counted_events = max(self._counted_events, parse_trigger(str(fault.trigger)).nth)
             if fault.wait_ns or fault.within_ns:
                 self.arm_later(index)
             else:
@@ -193,23 +204,31 @@ class Stages:
 
     def new_steps(self, active: Collection[int]) -> Iterator[tuple[PrintedStep, list[str]]]:
         """Each step that is an event, with its instance. Act on one before you take the next."""
-        is_running = partial(self._is_running, active=active)
+        ballots = self._ballots
         for printed in cast(PrintedStepHost, self._nodes.backend).take_steps():
             self._steps_since_stage += 1
-            step = self._ballots.numbered(printed)
+            step = ballots.numbered(printed)
             if step is None:
                 continue
             is_away = self.is_away(step.party, active)
-            events = self._ballots.add(step)
-            self.on_step(step, events, self._ballots)
+            events = ballots.add(step)
+            self.on_step(step, events, ballots)
             if step.kind == printed_steps.REPLIED:
                 events += self._after_return(step)
-            elif step.kind != LEARNED:
-                events = self._postpone(step, events, is_away)
-            elif self.catch_up.add(step, is_running):
-                events.append(printed_steps.CAUGHT_UP)
-            if events and self._episodes and not is_away:
+            elif step.kind == LEARNED:
+                if self.catch_up.add(step) and self._have_caught_up(active):
+                    events.append(printed_steps.CAUGHT_UP)
+            elif is_away:
+                self._postpone(step, events)
+            elif self._postponed:
+                events = self._postponed.pop((step.kind, step.instance, step.ballot), []) + events
+            if events and not is_away and self._episodes and self._may_matter(step, events):
                 yield step, self._in_episode(self._episodes[0], step, events)
+
+    def _may_matter(self, step: PrintedStep, events: list[str]) -> bool:
+        if printed_steps.DECIDED in events:
+            return True
+        return step.kind in _steps_behind(self._triggers.watched_kinds, self._end_triggers.watched_kinds)
 
     def _after_return(self, step: PrintedStep) -> list[str]:
         if not step.senders or not self._episodes:
@@ -218,20 +237,16 @@ class Stages:
         return [printed_steps.REPLY_AFTER_RETURN] if has_left else []
 
     def is_away(self, party: Party, active: Collection[int]) -> bool:
-        for index in active:  # noqa: SIM110  # it is asked at each step
-            if party in self._away.get(index, ()):
-                return True
-        return False
+        return not self._absences[party].isdisjoint(active)
 
-    def _is_running(self, party: Party, active: Collection[int]) -> bool:
-        return not self.is_away(party, active) and party.node not in self._nodes.gone()
+    def _have_caught_up(self, active: Collection[int]) -> bool:
+        awaited = self.catch_up.awaited_learners()
+        return not awaited or all(self.is_away(party, active) or party.node in self._nodes.gone() for party in awaited)
 
-    def _postpone(self, step: PrintedStep, events: list[str], is_away: bool) -> list[str]:
+    def _postpone(self, step: PrintedStep, events: list[str]) -> None:
         """An agent that only cannot send still takes part in a rival's ballot, and may complete its quorum."""
-        key = (step.kind, step.instance, step.ballot)
-        if is_away and not self.is_away(self._ballots.proposer_of(step.ballot), self._still_away()):
-            self._postponed.setdefault(key, []).extend(events)
-        return events if is_away else self._postponed.pop(key, []) + events
+        if events and not self.is_away(self._ballots.proposer_of(step.ballot), self._still_away()):
+            self._postponed.setdefault((step.kind, step.instance, step.ballot), []).extend(events)
 
     def _still_away(self) -> list[int]:
         """The faults that wait for their end."""
@@ -240,10 +255,12 @@ class Stages:
     def _in_episode(self, episode: _Episode, step: PrintedStep, events: list[str]) -> list[str]:
         if printed_steps.DECIDED in events and self._ballots.is_newer(step.instance, episode.instance):
             episode.newer_instances += 1
-        own = [event for event in events if event in _IN_ANY_INSTANCE or self._concerns(episode, step)]
+        if not self._concerns(episode, step):
+            return [STEP + event for event in events if event in _IN_ANY_INSTANCE]
+        own = [STEP + event for event in events]
         if episode.has_begun and step.ballot not in episode.ballots:
-            own += [RIVAL + event for event in own if event in printed_steps.OF_BALLOTS]
-        return [STEP + event for event in own]
+            own += [STEP + RIVAL + event for event in events if event in printed_steps.OF_BALLOTS]
+        return own
 
     def _concerns(self, episode: _Episode, step: PrintedStep) -> bool:
         if episode.instance:
@@ -303,6 +320,8 @@ class Stages:
     def _note_absence(self, index: int, parties: list[Party]) -> None:
         if has_trait(self._plan.faults[index].kind, Trait.ISOLATES | Trait.RESTARTS):
             self._away[index] = parties
+            for party in parties:
+                self._absences[party].add(index)
 
     def _with_names(self, fault: Fault, parties: list[Party]) -> Fault | None:
         """Among the processes of one node, a partition or a kill takes them all, and another fault only the first."""
@@ -322,10 +341,9 @@ class Stages:
         if not self._episodes:
             return []
         episode = self._episodes[0]
-        faults = self._plan.faults
-        if any(index in due for index in episode.faults):
+        if due and any(index in due for index in episode.faults):
             return []
-        passing = [index for index in episode.faults if index in active and not _lasts(faults[index])]
+        passing = list(filter(active.__contains__, episode.passing))
         if (passing or not episode.has_begun) and not self._is_left_behind(episode, passing):
             return []
         self._drop(chain.from_iterable(episode.stages), "had not fired when its episode ended")
@@ -336,9 +354,7 @@ class Stages:
     def _decisions_until_left_behind(self, episode: _Episode) -> int:
         limit = NEWER_INSTANCES if episode.has_begun else INSTANCES_BEFORE_START
         if not episode.instance:
-            limit += max(
-                (parse_trigger(str(self._plan.faults[one].trigger)).nth for one in self._next_stage()), default=0
-            )
+            limit += self._counted_events
         return limit - episode.newer_instances
 
     def _is_left_behind(self, episode: _Episode, passing: list[int]) -> bool:
@@ -350,6 +366,14 @@ class Stages:
             return False
         awaited = [faults[index].until for index in passing] + [faults[index].trigger for index in self._next_stage()]
         return all(_concerns_one_instance(event_of(text)) for text in awaited)
+
+
+@lru_cache(maxsize=256)
+def _steps_behind(*events: frozenset[str]) -> set[str]:
+    """The kinds of step that can be one of these events."""
+    of_steps = filter(is_step, chain.from_iterable(events))
+    others = {STEP + event: printed_steps.REPLIED for event in printed_steps.OF_MESSAGES}
+    return {printed_steps.pattern_for(event) or others.get(event, LEARNED) for event in of_steps}
 
 
 def _crash_advice(fault: Fault) -> str:

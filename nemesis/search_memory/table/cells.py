@@ -7,6 +7,7 @@ usually reaches is listed only once, where the chance is best.
 
 from collections.abc import Collection, Iterator
 from enum import StrEnum
+from functools import lru_cache
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -86,11 +87,13 @@ class Entry(NamedTuple):
     @property
     def misses(self) -> int:
         """Until some fault has struck the step, a miss counts for all the cells that it must have missed too."""
-        neighbours = self.row.ways
-        if any(counts.strikes for counts in neighbours.values()):
-            return self.counts.missed
-        relevant = [way for way in neighbours if needs_growth(self.cell.way) or not needs_growth(way)]
-        return sum(neighbours[way].missed for way in relevant)
+        missed = 0
+        for way, counts in self.row.ways.items():
+            if counts.strikes:
+                return self.counts.missed
+            if counts.missed and (needs_growth(self.cell.way) or not needs_growth(way)):
+                missed += counts.missed
+        return missed
 
     @property
     def is_due(self) -> bool:
@@ -189,7 +192,11 @@ def _plain_entries(table: Table) -> list[Entry]:
             return entry.is_usual and entry.cell.step in steady_steps
         return entry.is_usual and not any((route, entry.cell) in usual for route in _included_routes(entry.context))
 
-    listed = [entry for entry in known if entry.counts.strikes or belongs(entry)]
+    listed: list[Entry] = []
+    unlisted: list[Entry] = []
+    for entry in known:
+        group = listed if entry.counts.strikes or belongs(entry) else unlisted
+        group.append(entry)
     covered = {entry.cell for entry in listed}
     # A start may take the same steps as periodic work, but in other code.
     covered -= {entry.cell for entry in known if _is_under_load(entry) and entry.section.visits}
@@ -202,8 +209,9 @@ def _plain_entries(table: Table) -> list[Entry]:
         better = routed_steps if entry.context.route == ELSEWHERE else usual_steps
         return not entry.section.visits and entry.cell.step in better
 
-    unlisted = (entry for entry in known if not (entry.counts.strikes or belongs(entry) or is_superseded(entry)))
-    others = sorted((entry for entry in unlisted if entry.cell not in covered), key=_promise)
+    others = sorted(
+        (entry for entry in unlisted if entry.cell not in covered and not is_superseded(entry)), key=_promise
+    )
     most_promising = {entry.cell: entry for entry in others}
     return [*listed, *most_promising.values()]
 
@@ -219,6 +227,7 @@ def _sighted(table: Table) -> Iterator[Entry]:
                     yield Entry(section, Cell(step, way), counts)
 
 
+@lru_cache(maxsize=256)
 def _included_routes(context: Context) -> tuple[str, ...]:
     """The routes whose work goes on in this context too, where their cells would only be repeated."""
     is_local_action = context.route.startswith(f"{ACTION} ") and not context.leadership
