@@ -49,9 +49,17 @@ class _Line(msgspec.Struct):
 def environment(directory: Path, name: str, incarnation: int) -> dict[str, str]:
     """The variable that sends an incarnation's assertions to the run directory. Creates the folder."""
     folder = directory.resolve() / FOLDER
+    make_folder(folder)
+    return {VARIABLE: str(folder / file_name(name, incarnation))}
+
+
+def make_folder(folder: Path) -> None:
     folder.mkdir(exist_ok=True)
     folder.chmod(0o1777)  # a node may run as another user
-    return {VARIABLE: str(folder / f"{name}.{incarnation}.jsonl")}
+
+
+def file_name(name: str, incarnation: int) -> str:
+    return f"{name}.{incarnation}.jsonl"
 
 
 def part(path: Path, number: int) -> Path:

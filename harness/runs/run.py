@@ -57,7 +57,7 @@ from harness.runs.tracer_fallback import WHY_TRACER, must_allow_tracer
 from harness.runs.variables import with_variables
 from harness.runs.watchdog import Aborted, Watchdog
 from harness.system_kind import kind_for
-from harness.systems.loading.secret_values import collecting_given_secrets, secrets_of
+from harness.systems.loading.secret_values import collecting_given_secrets, secrets_at_start
 from nemesis.backend_interface import UNPLANNED, Evidence
 from nemesis.faults.clients import ClientHost
 from nemesis.faults.custom import CustomFaultHost
@@ -223,7 +223,7 @@ def _record_on(
     facts = environment() | {"backend": entry.name}
     if why_tracer:
         facts[WHY_TRACER] = why_tracer
-    mask = Mask(secrets_of(plan))
+    mask = Mask(secrets_at_start(plan))
     remember_code(plan)
     with writing_to(directory):
         directory.mkdir(parents=True, exist_ok=True)

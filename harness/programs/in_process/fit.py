@@ -1,7 +1,10 @@
 """Whether a plan can run in one process, as far as that shows before the run."""
 
+import msgspec
+
 from harness.backends.isolation.network import node_address
 from harness.errors import UserError
+from harness.host.run_cache import cached_for_run
 from harness.programs.in_process.python.command_line import NotThisPython, candidates, read_command
 from harness.programs.virtual.messages import FOLDERS
 from harness.system_kind import kind_declared_by
@@ -15,6 +18,11 @@ from nemesis.plan import Plan, members
 
 def why_unfit(plan: Plan) -> str:
     """A clause such as "its nodes run in container images", or ""."""
+    key = (why_unfit, msgspec.json.encode((plan.system, plan.cluster, plan.workload.extras)))
+    return cached_for_run(key, lambda: _why_unfit(plan))
+
+
+def _why_unfit(plan: Plan) -> str:
     system = system_of(plan)
     cluster = make_cluster(system, [name for name, _ in members(plan.cluster)], node_address, FOLDERS)
     reasons = {

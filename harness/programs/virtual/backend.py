@@ -73,7 +73,7 @@ from harness.systems.launching.trusted import trust_in
 from harness.systems.loading.find import located
 from harness.systems.loading.from_plan import system_of, system_used
 from harness.systems.loading.hooks import log_files_of
-from harness.systems.loading.secret_values import secrets_of
+from harness.systems.loading.secret_values import secrets_at_start
 from harness.systems.own_code.own_files import file_of
 from harness.systems.system import Cluster
 from nemesis.backend_interface import AgentView, Evidence, MemberChange, NotSupported
@@ -126,6 +126,9 @@ class VirtualBackend:
             MachineControl(machine, self.system, self.cluster, self.directory, simulation) for machine in self.machines
         ]
         """Indexed by the machine's number."""
+        self._cluster_nodes = [control for control in self._controls if not control.is_job]
+        self._views: dict[tuple[tuple[bool, ...], tuple[int, ...]], list[AgentView]] = {}
+        """By which nodes are up, and which lead."""
         self._logged_leader = LoggedLeader(plan, self.system, self._incarnation_of)
         self._has_new_logged_leader = False
         """It is reported at the next poll, whose time does not depend on the size of the steps."""
@@ -172,7 +175,7 @@ class VirtualBackend:
         self.follow_pipes = simulation.follow_pipes
         self.vote_getter = simulation.vote_getter
 
-        self._devices = DeviceFaults(self._cluster_nodes(), simulation, self._code)
+        self._devices = DeviceFaults(self._cluster_nodes, simulation, self._code)
         self.add_links = self._devices.add_links
         self.remove_links = self._devices.remove_links
         self.disk_fault = self._devices.disk_fault
@@ -277,7 +280,7 @@ class VirtualBackend:
             virtual=until_load,
             roots={control.name: control.container.root for control in self._controls if control.container},
             hostnames={machine.name: hostnames(self.system, machine) for machine in self.machines},
-            secrets=secrets_of(self.plan),
+            secrets=secrets_at_start(self.plan),
             sees_reads=self._may_aim_at_reads(),
             roles={node.name: node.role for node in self.cluster.nodes},
             trust=trust_in(self.system, self.cluster),
@@ -331,7 +334,8 @@ class VirtualBackend:
                 self._has_new_logged_leader = True
         for step in reply.steps if self._logged_leader.needs_votes else ():
             self._logged_leader.observe_step(step)
-        self._note_ends(reply)
+        if reply.ended or reply.accidents or reply.ended_children:
+            self._note_ends(reply)
         return reply.result
 
     def _note_ends(self, reply: Reply) -> None:
@@ -424,7 +428,7 @@ class VirtualBackend:
     def facts(self) -> Mapping[str, Any]:
         if not self._facts:
             return {}
-        files = [*self._facts["programs"], *(name for node in self._cluster_nodes() for name in node.named_files)]
+        files = [*self._facts["programs"], *(name for node in self._cluster_nodes for name in node.named_files)]
         return self._facts | {"programs": file_hashes(files), "virtual_s": round((self._tracer_ns - BOOT_NS) / 1e9, 3)}
 
     # -- time ---------------------------------------------------------------------------------------------------------
@@ -590,13 +594,13 @@ class VirtualBackend:
 
     # -- nodes --------------------------------------------------------------------------------------------------------
 
-    def _cluster_nodes(self) -> list[MachineControl]:
-        return [control for control in self._controls if not control.is_job]
-
     def agents(self) -> list[AgentView]:
-        return self.clients.describe(
-            [AgentView(node.number, node.name, self._roles[node.name], node.up) for node in self._cluster_nodes()]
-        )
+        nodes = self._cluster_nodes
+        state = (tuple([node.up for node in nodes]), tuple(self.clients.leaders))
+        if state not in self._views:
+            views = [AgentView(node.number, node.name, self._roles[node.name], node.up) for node in nodes]
+            self._views[state] = self.clients.describe(views)
+        return self._views[state].copy()
 
     def leader(self) -> int | None:
         named = (number for number in self.clients.leaders if self._controls[number].up)
@@ -638,7 +642,7 @@ class VirtualBackend:
         self.watch(())
         self.events.clear()
         self._devices.heal_all(kept_link_faults=faults)
-        healed = [node.number for node in self._cluster_nodes() if node.number not in broken]
+        healed = [node.number for node in self._cluster_nodes if node.number not in broken]
         self.resume(healed)
         restarted = self.restart(healed)
         return {"restarted": restarted} if restarted else {}

@@ -55,7 +55,7 @@ REASON_LINES = 2000
 
 
 def inherited_environment() -> dict[str, str]:
-    return {name: value for name, value in sorted(os.environ.items()) if INHERITED.fullmatch(name)} | FIXED
+    return {name: os.environ[name] for name in sorted(filter(INHERITED.fullmatch, os.environ))} | FIXED
 
 
 def padded_path(path: str) -> str:
@@ -110,6 +110,7 @@ class MachineControl:
         self._system = system
         self._cluster = cluster
         self._directory = directory
+        self._assertions = directory / assertions.FOLDER
         self._simulation = simulation
         self.is_job = node not in cluster.nodes
         self.container: Container | None = None
@@ -135,10 +136,10 @@ class MachineControl:
 
         The node also counts as up if a fault has stopped a named process, not the whole node.
         """
-        return any(
-            program.alive or (name and program.kept_down and not self.stopping)
-            for name, program in self.programs.items()
-        )
+        for name, program in self.programs.items():  # noqa: SIM110 (a generator costs twice as much)
+            if program.alive or (name and program.kept_down and not self.stopping):
+                return True
+        return False
 
     @property
     def stop_signal(self) -> str:
@@ -213,8 +214,9 @@ class MachineControl:
         state.earlier_disk_errors = self._disk_errors()
         source = source_name(self.name, process.name)
         # The node sees its file of assertions at a path that does not depend on the run directory.
-        on_host = Path(assertions.environment(self._directory, source, state.starts)[assertions.VARIABLE])
-        environment = process.environment | {assertions.VARIABLE: str(FOLDERS / assertions.FOLDER / on_host.name)}
+        assertions.make_folder(self._assertions)
+        file_name = assertions.file_name(source, state.starts)
+        environment = process.environment | {assertions.VARIABLE: f"{FOLDERS}/{assertions.FOLDER}/{file_name}"}
         environment["PATH"] = padded_path(environment["PATH"])
         if not self.container:
             for word in process.command:  # such as --config=/etc/store.conf, or /a.jar:/b.jar

@@ -27,5 +27,5 @@ JSON_WEB_TOKEN = re.compile(r"(?<![\w-])eyJ[\w-]{8,}\.eyJ[\w-]{8,}\.[\w-]{16,}",
 
 def provider_tokens_in(text: str) -> Iterator[re.Match[str]]:
     for prefix, pattern in _PATTERNS.items():
-        if all(character in text for character in prefix):  # a search for one character is many times as fast
+        if all(map(text.__contains__, prefix)):  # a search for one character is many times as fast
             yield from pattern.finditer(text)

@@ -107,7 +107,7 @@ def secrets_in_texts(files: Mapping[str, str]) -> dict[str, str]:
 def secrets_in_files(files: Iterable[Path]) -> dict[str, str]:
     """Files that cannot be read have none."""
     secrets: dict[str, str] = {}
-    for file in files:
+    for file in map(str, files):
         secrets |= _secrets_in_file(file, _version(file))
     return secrets
 
@@ -115,7 +115,7 @@ def secrets_in_files(files: Iterable[Path]) -> dict[str, str]:
 def likely_secret_files(folder: Path, depth: int = SEARCHED_DEPTH) -> Iterator[Path]:
     """The small files below ``folder`` whose names allow for a key or a password, nearest first."""
     entries_left = SEARCHED_ENTRIES_MAX
-    waiting = [(folder, 0)]
+    waiting = [(str(folder), 0)]
     for directory, level in waiting:
         listing = _listing(directory, _version(directory))
         if level and listing.is_generated:
@@ -147,10 +147,10 @@ def start_of(file: Path) -> bytes:
     return b""
 
 
-def _version(path: Path) -> tuple[int, ...]:
+def _version(path: str) -> tuple[int, ...]:
     """The key under which to cache what a file or directory holds. Every run searches its project."""
     try:
-        status = path.stat()
+        status = os.stat(path)  # noqa: PTH116 (a Path is slower than the call)
     except OSError, ValueError:
         return ()
     now_ns = time.time_ns()
@@ -160,7 +160,8 @@ def _version(path: Path) -> tuple[int, ...]:
 
 
 @lru_cache(maxsize=4096)
-def _secrets_in_file(file: Path, version: tuple[int, ...]) -> Mapping[str, str]:
+def _secrets_in_file(path: str, version: tuple[int, ...]) -> Mapping[str, str]:
+    file = Path(path)
     data = start_of(file)
     if b"\0" in data and not has_secret_name(file.name):  # a program
         return {}
@@ -169,13 +170,13 @@ def _secrets_in_file(file: Path, version: tuple[int, ...]) -> Mapping[str, str]:
 
 class _Listing(NamedTuple):
     likely_secret_files: list[Path]
-    subdirectories: list[Path]
+    subdirectories: list[str]
     size: int
     is_generated: bool
 
 
 @lru_cache(maxsize=4096)
-def _listing(directory: Path, version: tuple[int, ...]) -> _Listing:
+def _listing(directory: str, version: tuple[int, ...]) -> _Listing:
     try:
         with os.scandir(directory) as scan:
             entries = sorted(scan, key=lambda entry: entry.name)
@@ -187,7 +188,7 @@ def _listing(directory: Path, version: tuple[int, ...]) -> _Listing:
             if _is_likely_secret(entry):
                 files.append(Path(entry.path))
         elif entry.name not in _FOREIGN_DIRECTORIES:
-            subdirectories.append(Path(entry.path))
+            subdirectories.append(entry.path)
     is_generated = any(entry.name in _MARKS_OF_GENERATED_DIRECTORIES for entry in entries)
     return _Listing(files, subdirectories, len(entries), is_generated)
 

@@ -136,6 +136,21 @@ def load_unchecked(used: SystemUsed) -> System:
         system = unpickled(used)
         _must_be_complete(type(system), Path(type(system).__module__))
         return _with_settings(system, used)
+    key = (_find_class, used.name, used.text, used.directory, os.getcwd())  # noqa: PTH109 (it is only a key)
+    class_, file, folder = cached_for_run(key, lambda: _find_class(used))
+    if folder is not None:
+        keep_importable(folder)
+    arguments = tuple(map(reveal, used.arguments))
+    try:
+        system = call(class_, arguments, limit_s=None)
+    except UserCodeError as error:
+        raise SystemMistake(f"{_where(error, file)}: {class_.__name__}() fails: {_summary(error)}") from error
+    return _with_settings(system, used)
+
+
+def _find_class(used: SystemUsed) -> tuple[type[System], Path, Path | None]:
+    """The class, its file as it was named, and the real folder of a user's file."""
+    folder = None
     path, _, class_name = used.name.partition(".py:")
     if used.text is None:
         if used.name not in BUNDLED:
@@ -145,14 +160,9 @@ def load_unchecked(used: SystemUsed) -> System:
     else:
         file = Path(path + ".py" if class_name else used.name)
         text = used.text
-        keep_importable(located(file, used).resolve().parent)
-    class_ = _class_of(_module(file, text, located(file, used)), file, class_name)
-    arguments = tuple(map(reveal, used.arguments))
-    try:
-        system = call(class_, arguments, limit_s=None)
-    except UserCodeError as error:
-        raise SystemMistake(f"{_where(error, file)}: {class_.__name__}() fails: {_summary(error)}") from error
-    return _with_settings(system, used)
+        folder = located(file, used).resolve().parent
+        keep_importable(folder)
+    return _class_of(_module(file, text, located(file, used)), file, class_name), file, folder
 
 
 def admit_system(used: SystemUsed) -> None:

@@ -6,7 +6,7 @@ that for files.
 
 import os
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from functools import lru_cache
@@ -78,12 +78,26 @@ def secrets_of(plan: Plan, files: Iterable[Path] = ()) -> dict[str, str]:
 
     ``files``: more files that may hold some, such as those that the run has opened.
     """
+    return _secrets(plan, lambda used, code: secrets_in_files(dict.fromkeys([*_project_files(used, code), *files])))
+
+
+def secrets_at_start(plan: Plan) -> dict[str, str]:
+    """Like ``secrets_of``, but the parts of a run that has yet to start share one search of the project's files."""
+
+    def search_once(used: SystemUsed, code: PlanCode) -> dict[str, str]:
+        key = (secrets_at_start, id(code))  # the cache keeps the code alive
+        return cached_for_run(key, lambda: secrets_in_files(dict.fromkeys(_project_files(used, code))))
+
+    return _secrets(plan, search_once)
+
+
+def _secrets(plan: Plan, search_files: Callable[[SystemUsed, PlanCode], dict[str, str]]) -> dict[str, str]:
     used, code = named_system(plan), code_of(plan)
     usage = _variables_used(used, code)
     secrets = shell_secrets() | _code_secrets(used, code, usage)
     if not kind_for(plan).system_file(plan) and not faults_and_checkers(plan):
         return secrets
-    for value, name in [*_file_secrets(used, code, usage, files).items(), *(_GIVEN.get() or {}).items()]:
+    for value, name in [*_file_secrets(search_files(used, code), code, usage).items(), *(_GIVEN.get() or {}).items()]:
         secrets.setdefault(value, name)
     return _url_parts(code, usage) | secrets
 
@@ -105,8 +119,8 @@ def setting_secrets(plan: Plan) -> dict[str, str]:
     return shell_secrets() | code_secrets(plan)
 
 
-def _file_secrets(used: SystemUsed, code: PlanCode, usage: Usage, more: Iterable[Path]) -> dict[str, str]:
-    secrets = secrets_in_files(dict.fromkeys([*_project_files(used, code), *more]))
+def _file_secrets(in_files: dict[str, str], code: PlanCode, usage: Usage) -> dict[str, str]:
+    secrets = in_files.copy()
     for text in code.copies.values():
         secrets |= dict.fromkeys(private_keys_in(text.encode(errors="replace")), PRIVATE_KEY)
     # The variables that the code uses follow their own rule, although they come from a file such as .env.

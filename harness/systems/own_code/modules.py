@@ -67,7 +67,7 @@ def keep_importable(folder: Path) -> None:
     It comes after the installed packages, so that a system file ``redis.py`` can import ``redis``, and before the
     folders of files that were used earlier.
     """
-    newest = str(folder.resolve())
+    newest = str(folder if str(folder) in _FINDER.folders else folder.resolve())
     _FINDER.folders = [newest, *(other for other in _FINDER.folders if other != newest)]
     if _FINDER not in sys.meta_path:
         sys.meta_path.append(_FINDER)

@@ -5,6 +5,7 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import cache
+from itertools import chain
 from pathlib import Path
 from typing import NamedTuple
 
@@ -144,9 +145,10 @@ class Variables:
 def variables_of(class_: type) -> list[Variables]:
     """The ``Variables`` objects in a system's classes and at the top level of their files."""
     bases = getattr(class_, "__mro__", (class_,))  # a checker may be a function
+    bases = [base for base in bases if base is not object]
     owners = [*bases, *(sys.modules.get(base.__module__) for base in bases)]
-    members = [member for owner in owners for member in getattr(owner, "__dict__", {}).values()]
-    return [member for member in members if isinstance(member, Variables)]
+    members = (getattr(owner, "__dict__", {}).values() for owner in owners)
+    return [member for member in chain.from_iterable(members) if isinstance(member, Variables)]
 
 
 def usage_of(variables: Variables) -> Usage:
