@@ -8,6 +8,7 @@ from typing import NamedTuple
 from harness.record.fault_reach import CLIENTS, Effect, Obstacle
 
 _NO_FAULTS = ("starting", "crashed", "stalled", "stalled long")
+_NOBODY: frozenset[str] = frozenset()
 
 
 class Quorum(NamedTuple):
@@ -24,11 +25,12 @@ class Conditions:
     learners: frozenset[str]
     obstacles: frozenset[Obstacle]
     _can_serve_without: dict[frozenset[str], bool] = field(default_factory=dict)
+    _can_lead: dict[str, bool] = field(default_factory=dict)
     _is_slowed: dict[str, bool] = field(default_factory=dict)
     _neighbours_of: dict[str, list[str]] = field(default_factory=dict)
 
     def having(self, effect: Effect) -> frozenset[str]:
-        return self._nodes_by_effect.get(effect, frozenset())
+        return self._nodes_by_effect.get(effect, _NOBODY)
 
     @cached_property
     def _nodes_by_effect(self) -> dict[Effect, frozenset[str]]:
@@ -39,7 +41,7 @@ class Conditions:
     def has_faults(self) -> bool:
         return any(obstacle.effect not in _NO_FAULTS for obstacle in self.obstacles)
 
-    def can_serve(self, without: frozenset[str] = frozenset()) -> bool:
+    def can_serve(self, without: frozenset[str] = _NOBODY) -> bool:
         """Whether a majority can communicate, as ``majority.py`` defines it, even if the nodes ``without`` are down."""
         if without not in self._can_serve_without:
             self._can_serve_without[without] = self._has_majority(self._reach(self.having("down") | without))
@@ -68,7 +70,9 @@ class Conditions:
 
     def can_lead(self, node: str) -> bool:
         """Whether the node works, and has links in both directions to a quorum."""
-        return node in self._working_reach and self._has_quorums(self._neighbours(node))
+        if node not in self._can_lead:
+            self._can_lead[node] = node in self._working_reach and self._has_quorums(self._neighbours(node))
+        return self._can_lead[node]
 
     def is_slowed(self, node: str) -> bool:
         """Whether faults slow the node down, or leave it no quorum of fast nodes on fast links."""
@@ -83,7 +87,7 @@ class Conditions:
 
     def runs_slowly(self, node: str) -> bool:
         effects: tuple[Effect, ...] = ("slow disk", "throttled", "hogged")
-        return any(Obstacle(effect, node) in self.obstacles for effect in effects)
+        return any(node in self.having(effect) for effect in effects)
 
     def is_link_slowed(self, one: str, other: str) -> bool:
         return not self.obstacles.isdisjoint([Obstacle("slow link", one, other), Obstacle("slow link", other, one)])
@@ -96,10 +100,14 @@ class Conditions:
         return self._neighbours_of[node]
 
     def _is_cut(self, source: str, target: str) -> bool:
-        return Obstacle("cut", source, target) in self.obstacles
+        return (source, target) in self._cut_links
+
+    @cached_property
+    def _cut_links(self) -> set[tuple[str, str]]:
+        return {(one.node, one.receiver) for one in self.obstacles if one.effect == "cut"}
 
     def _has_quorums(self, group: Iterable[str]) -> bool:
-        voting = {node for node in group if Obstacle("cannot vote", node) not in self.obstacles}
+        voting = set(group) - self.having("cannot vote")
         return all(len(voting & quorum.nodes) >= quorum.size for quorum in self.quorums)
 
     @cached_property

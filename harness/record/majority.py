@@ -22,7 +22,7 @@ How each fault counts:
 """
 
 from bisect import bisect_right
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, pairwise
 
@@ -53,11 +53,11 @@ class ConditionsOverTime:
         events = sorted(
             (event for event in events if event.row.kind in RELEVANT_EVENTS), key=lambda event: event.row.time_ns
         )
-        changes: dict[int, Counter[Obstacle]] = defaultdict(Counter)
+        changes: dict[int, list[tuple[Obstacle, int]]] = defaultdict(list)
         for (begin_ns, until_ns), obstacle in chain(obstacles(plan, names, rows, events, end_ns), hindrances):
             if begin_ns < until_ns:
-                changes[begin_ns][obstacle] += 1
-                changes[until_ns][obstacle] -= 1
+                changes[begin_ns].append((obstacle, 1))
+                changes[until_ns].append((obstacle, -1))
         quorums = _initial_quorums(plan, rows)
         new_voters = dict(_membership_changes(names, events))
         learners = frozenset(playing(plan.cluster, "learner"))
@@ -65,10 +65,12 @@ class ConditionsOverTime:
         self._times_ns = sorted(time_ns for time_ns in {*changes, *new_voters} if time_ns < end_ns)
         self._conditions = [Conditions(names, quorums, learners, frozenset())]
         """Before the first of those times, and from each of them on."""
-        active: Counter[Obstacle] = Counter()
+        active: dict[Obstacle, int] = {}
         known: dict[frozenset[Obstacle], Conditions] = {}  # each remembers its answers, and the same ones recur
         for time_ns in self._times_ns:
-            active += changes[time_ns]  # this drops the obstacles whose count falls to 0
+            for obstacle, change in changes[time_ns]:
+                if count := active.pop(obstacle, 0) + change:
+                    active[obstacle] = count
             if time_ns in new_voters:
                 quorums = [_majority_of(new_voters[time_ns])]
                 known.clear()

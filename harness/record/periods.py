@@ -2,8 +2,10 @@
 
 from bisect import bisect_right
 from collections.abc import Iterable, Sequence
+from operator import itemgetter
 
 Period = tuple[int, int]
+_END = itemgetter(1)
 
 
 def total_ns(periods: Iterable[Period]) -> int:
@@ -24,10 +26,12 @@ def merged(periods: Iterable[Period]) -> list[Period]:
 
 def split(periods: Iterable[Period], by: Sequence[Period]) -> tuple[list[Period], list[Period]]:
     """The parts of ``periods`` that lie inside ``by``, and those that lie outside."""
+    if not by:
+        return [], [(begin, end) for begin, end in periods if begin < end]
     inside = []
     outside = []
     for begin, end in periods:
-        index = bisect_right(by, begin, key=lambda other: other[1])
+        index = bisect_right(by, begin, key=_END)
         while index < len(by) and by[index][0] < end:
             other_begin, other_end = by[index]
             if begin < other_begin:

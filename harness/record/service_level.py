@@ -74,7 +74,7 @@ class ServiceLevel(msgspec.Struct, frozen=True):
         parts["no_majority"], rest = split(outages, self.without_majority)
         for cause in LABELS:
             if cause not in ("no_majority", "unknown"):
-                parts[cause], rest = split(rest, self.causes.get(cause, ()))
+                parts[cause], rest = split(rest, self.causes[cause]) if rest and cause in self.causes else ([], rest)
         return parts | {"unknown": rest}
 
     def totals_ns(self, measured: Availability) -> dict[str, int]:

@@ -96,8 +96,8 @@ def _phases(outage: Period, timeline: ConditionsOverTime, witness: Witness) -> l
     steps = pairwise([begin_ns, *inside_ns, end_ns])
     phases = []
     for cause, group in groupby(steps, key=lambda step: _cause_at(step[0], timeline, witness)):
-        [period] = merged(group)
-        phases.append((cause, period))
+        periods = list(group)
+        phases.append((cause, (periods[0][0], periods[-1][1])))
     return phases
 
 
@@ -109,8 +109,8 @@ def _cause_at(time_ns: int, timeline: ConditionsOverTime, witness: Witness) -> C
     if now.having("hogged"):
         return cause  # the hogs of a fault may have starved any process
     stalled = now.having("stalled long" if cause in _WAITS_ANYWAY else "stalled")
-    # A pause or a stutter stretches a system call too, and is no fault of the host.
-    stalled -= now.having("down") | now.having("throttled")
+    if stalled:  # a pause or a stutter stretches a system call too, and is no fault of the host
+        stalled -= now.having("down") | now.having("throttled")
     if not stalled:
         return cause
     is_held_up = (
@@ -121,9 +121,10 @@ def _cause_at(time_ns: int, timeline: ConditionsOverTime, witness: Witness) -> C
 
 def _cause_in_system(time_ns: int, timeline: ConditionsOverTime, witness: Witness) -> Cause:
     now = timeline.at(time_ns)
-    if not now.can_serve(without=now.having("crashed")):
+    crashed = now.having("crashed")
+    if not now.can_serve(without=crashed):
         return "unknown"
-    if not now.can_serve(without=now.having("crashed") | now.having("starting")):
+    if not now.can_serve(without=crashed | now.having("starting")):
         return "catching_up"
     return witness.cause_at(time_ns, timeline)
 

@@ -54,7 +54,8 @@ class BlackBoxWitness:
     def changes_ns(self, outage: Period, timeline: ConditionsOverTime) -> Iterator[int]:
         yield from self._named_ns
         for call in self._in_flight(*outage):
-            yield from (call.call_ns, self._end_ns(call))
+            yield call.call_ns
+            yield self._end_ns(call)
 
     def leader_at(self, time_ns: int) -> str | None:
         named = bisect_right(self._named_ns, time_ns)

@@ -66,8 +66,11 @@ class Facts(msgspec.Struct, frozen=True):
         return next(reasons, "")
 
 
+_FACT_KEYS = frozenset(Facts.__struct_fields__)
+
+
 def facts_of(fault: FaultResult) -> Facts:
-    return Facts(**{key: value for key, value in fault.evidence.items() if key in Facts.__struct_fields__})
+    return Facts(**{key: value for key, value in fault.evidence.items() if key in _FACT_KEYS})
 
 
 def fault_results(case: Case) -> tuple[FaultResult, ...]:

@@ -25,6 +25,7 @@ class VoteWitness:
         self._generic = BlackBoxWitness(case)
         self._zero_ns = case.started_ns
         self._terms = terms_of(case)
+        self._begins_ns = [term.begin_ns for term in self._terms]
         self._shows_elections = bool(record_of(case).declared.promised)
         self._last_election_ns = self._unfinished_election_ns(case)
         self._decided_ns = sorted(first.evidence.time_ns for first in record_of(case).values.first.values())
@@ -50,7 +51,7 @@ class VoteWitness:
             yield self._zero_ns + self._last_election_ns
 
     def _terms_begun(self, since_load_ns: int) -> int:
-        return bisect_right(self._terms, since_load_ns, key=lambda term: term.begin_ns)
+        return bisect_right(self._begins_ns, since_load_ns)
 
     def leader_at(self, time_ns: int) -> str | None:
         begun = self._terms_begun(time_ns - self._zero_ns)
@@ -85,7 +86,7 @@ class VoteWitness:
         decided = bisect_right(self._decided_ns, now_ns)
         last_decision_ns = self._decided_ns[decided - 1] if decided else 0
         recent = self._terms[max(0, begun - 3) : begun]
-        return sum(last_decision_ns < term.chosen_ns[0] <= now_ns for term in recent) >= 2
+        return len([term for term in recent if last_decision_ns < term.chosen_ns[0] <= now_ns]) >= 2
 
     @staticmethod
     def _is_stable(term: Term) -> bool:

@@ -13,7 +13,6 @@ Times count from the start of the load. An outage ends with the final heal at th
 
 import math
 from bisect import bisect_left, bisect_right
-from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise
 from typing import NamedTuple
@@ -176,13 +175,13 @@ class OutageFinder:
             end_ns = int(ending.learned_ns) if ending else self._end_ns
             period = (begin_ns, end_ns)
             new = self._offers[bisect_left(self._sent_ns, begin_ns) : bisect_left(self._sent_ns, end_ns)]
-            in_vain = Counter(offer.node for offer in new if self._is_in_vain(offer, period))
+            in_vain = [offer.node for offer in new if self._is_in_vain(offer, period)]
             suspects = []
             if end_ns - begin_ns > self.threshold_ns:
-                in_vain.update(node for node, until_ns in held_until_ns.items() if until_ns >= end_ns)
+                in_vain += [node for node, until_ns in held_until_ns.items() if until_ns >= end_ns]
                 suspects = self._suspects(period, newest_ns)
-            takers = (node for node, last_ns in self._last_turn_ns.items() if last_ns >= end_ns)
-            rounds = min((in_vain[node] for node in takers), default=0)
+            takers = [node for node, last_ns in self._last_turn_ns.items() if last_ns >= end_ns]
+            rounds = min(map(in_vain.count, takers), default=0)
             sent_ns = ending.sent_ns if ending else -math.inf
             has_waited = sent_ns > newest_ns and end_ns - max(begin_ns, sent_ns) > self.threshold_ns
             yield Gap(begin_ns, end_ns, rounds, bool(new), has_waited, suspects)
