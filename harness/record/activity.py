@@ -5,14 +5,15 @@ would repeat the last one of its process, so the file shows order, and not amoun
 """
 
 import struct
+from collections.abc import Iterator, Sequence
 from enum import IntEnum
-from itertools import starmap
 from pathlib import Path
 
 import msgspec
 
 FILE = Path("trace", "activity.bin")
 ROW = struct.Struct("<qiiiB")
+_TIME_AND_KIND = "q13s"
 
 
 class Act(IntEnum):
@@ -57,11 +58,26 @@ class Activity(msgspec.Struct, frozen=True, gc=False):
     act: int
 
 
-def read_activity(directory: Path) -> list[Activity]:
+class Activities:
+    """The rows of the file. Most are only counted, so an ``Activity`` is made when it is asked for."""
+
+    def __init__(self, data: bytes) -> None:
+        self._data = data
+        fields = struct.Struct("<" + _TIME_AND_KIND * (len(data) // ROW.size)).unpack_from(data)
+        self.times_ns: Sequence[int] = fields[0::2]
+        self.kinds: Sequence[bytes] = fields[1::2]
+        """Equal for the rows that differ only in their times."""
+
+    def __iter__(self) -> Iterator[Activity]:
+        return map(self.at, range(len(self.kinds)))
+
+    def at(self, position: int) -> Activity:
+        return Activity(*ROW.unpack_from(self._data, position * ROW.size))
+
+
+def read_activity(directory: Path) -> Activities:
     """Empty if the run has recorded none."""
     try:
-        data = (directory / FILE).read_bytes()
+        return Activities((directory / FILE).read_bytes())
     except FileNotFoundError:
-        return []
-    whole_rows = data[: len(data) - len(data) % ROW.size]
-    return list(starmap(Activity, ROW.iter_unpack(whole_rows)))
+        return Activities(b"")

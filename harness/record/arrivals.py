@@ -2,7 +2,7 @@
 
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from functools import cached_property
 from math import inf
 from operator import attrgetter
@@ -48,15 +48,6 @@ def sent_between(transmissions: list[Transmission], from_ns: float, until_ns: fl
     return transmissions[begin : bisect_right(transmissions, until_ns, key=_SENT)]
 
 
-def _grouped[Key](
-    transmissions: list[Transmission], key: Callable[[Transmission], Key]
-) -> dict[Key, list[Transmission]]:
-    groups = defaultdict(list)
-    for one in transmissions:
-        groups[key(one)].append(one)
-    return groups
-
-
 class Arrivals:
     """Most runs need only some of its indexes."""
 
@@ -69,15 +60,25 @@ class Arrivals:
 
     @cached_property
     def _by_link(self) -> dict[tuple[str, str], list[Transmission]]:
-        return _grouped(self.all, attrgetter("source", "target"))
+        by_link = defaultdict(list)
+        for one in self.all:
+            by_link[one.source, one.target].append(one)
+        return by_link
 
     @cached_property
     def _by_source(self) -> dict[str, list[Transmission]]:
-        return _grouped([one for one in self.all if one.source != one.target], attrgetter("source"))
+        by_source = defaultdict(list)
+        for one in self.all:
+            if one.source != one.target:
+                by_source[one.source].append(one)
+        return by_source
 
     @cached_property
     def _by_target(self) -> dict[str, list[Transmission]]:
-        return _grouped(self._by_arrival, attrgetter("target"))
+        by_target = defaultdict(list)
+        for one in self._by_arrival:
+            by_target[one.target].append(one)
+        return by_target
 
     def arrived_between(self, after_ns: int, until_ns: int) -> list[Transmission]:
         """In the order of arrival. Only the second limit is included."""
@@ -105,9 +106,9 @@ class Arrivals:
         sent = self._by_source.get(node, [])
         begin = bisect_left(sent, from_ns, key=_SENT)
         addressees: set[str] = set()
-        for position in range(begin, bisect_right(sent, until_ns, key=_SENT)):
+        for position in range(begin, len(sent)):
             one = sent[position]
-            if one.size != sent[begin].size or one.target in addressees:
+            if one.sent_ns > until_ns or one.size != sent[begin].size or one.target in addressees:
                 break
             addressees.add(one.target)
         return addressees

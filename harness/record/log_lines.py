@@ -8,6 +8,7 @@ import os
 import re
 import time
 from bisect import bisect_right
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -122,11 +123,11 @@ def _text(stamp: str, text: str, pid: int) -> str:
 
 
 def _line(node: str, process: str, incarnation: int, offset_ns: int, stamp: str, text: str, pid: int) -> LogLine:
-    return LogLine(_time_ns(float(stamp), offset_ns), node, _text(stamp, text, pid), incarnation, process, pid)
+    return LogLine(_time_ns(stamp, offset_ns), node, _text(stamp, text, pid), incarnation, process, pid)
 
 
-def _time_ns(stamp_s: float, offset_ns: int) -> int:
-    return round(stamp_s * 1e9) + offset_ns
+def _time_ns(stamp: str, offset_ns: int) -> int:
+    return round(float(stamp) * 1e9) + offset_ns
 
 
 class LogFile:
@@ -166,6 +167,10 @@ class LogFile:
         is_cut = bool(self.texts) and not self.parts[-1].outline.ends_with_newline
         return _EachRow(self.parts, _text, len(self.texts) - 1) if is_cut else self.texts
 
+    def writes(self) -> list[tuple[int, int]]:
+        """The process id and the time of each of ``lines``."""
+        return [(pid, _time_ns(stamp, self._offset_ns)) for part in self.parts for stamp, _, pid in part.rows()]
+
     def between(self, since_ns: float, until_ns: float) -> Iterator[LogLine]:
         """Both times are included."""
         offset_ns = self._offset_ns
@@ -176,7 +181,7 @@ class LogFile:
                 since_ns - offset_ns <= outline.latest_s * 1e9 + 1
                 and outline.earliest_s * 1e9 - 1 <= until_ns - offset_ns
             ):
-                rows = (row for row in part.rows() if since_ns <= _time_ns(float(row[0]), offset_ns) <= until_ns)
+                rows = [row for row in part.rows() if since_ns <= _time_ns(row[0], offset_ns) <= until_ns]
                 yield from starmap(self._line, rows)
 
     def positions_near(self, substrings: Collection[str]) -> Iterator[tuple[range, frozenset[str]]]:
@@ -342,6 +347,8 @@ class Logs:
             files = [(source, incarnation, unmasked(path)) for source, incarnation, path in files]
         reader = _READER.get() or _Reader()
         self.files = [reader.read(path, source, incarnation, offset_ns) for source, incarnation, path in files]
+        self._last_between: tuple[object, list[LogLine]] | None = None
+        """Each rule for an exit asks for the same last lines."""
 
     @cached_property
     def lines(self) -> list[LogLine]:
@@ -356,10 +363,21 @@ class Logs:
         """File by file. Lines with the same time have the same order as in ``lines``."""
         return chain.from_iterable(file.lines for file in self.files)
 
+    def lines_per_write(self) -> Counter[tuple[int, int]]:
+        """How many lines have each process id and time."""
+        counts: Counter[tuple[int, int]] = Counter()
+        for file in self.files:
+            counts.update(file.writes())
+        return counts
+
     def between(self, since_ns: float, until_ns: float, source: str | None = None) -> list[LogLine]:
         """The lines of one source, or of all, merged by time. Both times are included."""
-        files = (file for file in self.files if source in (None, file.source))
-        return sorted((line for file in files for line in file.between(since_ns, until_ns)), key=_TIME)
+        query = (since_ns, until_ns, source)
+        if self._last_between is None or self._last_between[0] != query:
+            files = (file for file in self.files if source in (None, file.source))
+            lines = [line for file in files for line in file.between(since_ns, until_ns)]
+            self._last_between = query, sorted(lines, key=_TIME)
+        return self._last_between[1].copy()
 
     def last(
         self, count: int, sources: Collection[str], since_ns: float = -inf, until_ns: float = inf
@@ -383,6 +401,10 @@ class Logs:
     def cut_steps(self, pattern: re.Pattern[str]) -> list[Printed]:
         """Like ``steps``, for the lines without a newline, which may have been cut short."""
         return steps_in(pattern, (hit for file in self._with_cut_lines for hit in file.search_cut(pattern)))
+
+    @property
+    def has_cut_lines(self) -> bool:
+        return bool(self._with_cut_lines)
 
     @cached_property
     def _with_cut_lines(self) -> list[LogFile]:

@@ -16,8 +16,6 @@ from functools import cached_property
 from itertools import combinations, islice, pairwise
 from typing import NamedTuple
 
-from msgspec.structs import replace
-
 from harness.programs.consensus.checkers.ballot_order import Ballot, Reading
 from harness.programs.consensus.checkers.printed_record import Step
 from harness.programs.consensus.checkers.step_order.hidden_steps import ALL_INSTANCES
@@ -66,7 +64,7 @@ class Observed:
     may_be_lost: Callable[[Step], bool] = lambda step: False
     """No rule can blame an acceptor for a step that a crash may have lost."""
     earliest_ns: Callable[[Step], float] = lambda step: step.time_ns
-    """From when on the step's reply can have been sent."""
+    """From when on the step's reply can have been sent. That is never after its line."""
     has_read: Callable[[str, float], bool] = lambda acceptor, arrived_ns: True
     """Whether the acceptor has lived to read a message that arrived then."""
 
@@ -78,17 +76,22 @@ class Observed:
         sent = self.arrivals.sent(step.line.node, node, earliest_ns, until_ns)
         if node == step.line.node and not sent:
             return earliest_ns
-        return min((one.arrived_ns for one in sent), default=math.inf)
+        return min([one.arrived_ns for one in sent], default=math.inf)
 
     def latest_reply_ns(self, step: Step, node: str | None, until_ns: int) -> float:
         """The latest such time."""
         if self.arrivals is None or node is None:
             return math.inf
-        earliest_ns = self.earliest_ns(step)
-        if node == step.line.node and not self.arrivals.first_sent(node, node, earliest_ns, until_ns):
+        reply = self.arrivals.first_sent(step.line.node, node, step.time_ns, until_ns)
+        if reply is None and node == step.line.node and not self._may_have_sent_to_itself(step, until_ns):
             return step.time_ns
-        reply = self.arrivals.first_sent(step.line.node, node, max(earliest_ns, step.time_ns), until_ns)
         return reply.arrived_ns if reply else math.inf
+
+    def _may_have_sent_to_itself(self, step: Step, until_ns: int) -> bool:
+        node = step.line.node
+        if self.arrivals is None or not self.arrivals.first_sent(node, node, -math.inf, until_ns):
+            return False
+        return self.arrivals.first_sent(node, node, self.earliest_ns(step), until_ns) is not None
 
 
 class _Opportunity(NamedTuple):
@@ -110,8 +113,9 @@ def count_exposures(
     promised = _first_steps(promises, reading)
     voted = _first_steps(votes, reading)
     has_leader = promised.keys() <= {ALL_INSTANCES}
-    in_any_instance = [replace(vote, instance=ALL_INSTANCES) for vote in votes] if has_leader else []
-    anywhere = _first_steps(in_any_instance, reading)[ALL_INSTANCES]
+    anywhere: _Steps = {}
+    for vote in votes if has_leader else ():
+        anywhere.setdefault(reading[vote.ballot], {}).setdefault(vote.agent, vote)
     all_votes = _Index(anywhere, observed)
     common_promises = _Index(promised.get(ALL_INSTANCES, {}), observed)
     counts: Counter[str] = Counter()
@@ -246,18 +250,22 @@ def _in_phase_1(instance: _Instance) -> Iterator[_Opportunity]:
     lowest = ballots[0]
     lower = _LowerBallots(instance)
     values = {_first(instance.voted[lowest]).value}
+    has_one_value = len({vote.value for votes in instance.voted.values() for vote in votes.values()}) == 1
     for previous, ballot in pairwise(ballots):
         lower.add(previous)
         proposal = _first(instance.voted[ballot])
         values.add(proposal.value)
         if proposal.time_ns >= lower.any_open_until_ns:
             continue
+        is_retry = len(values) == 1 and not _is_rival(instance, lowest, ballot)
+        if is_retry and has_one_value and instance.observed.proposers:  # nothing that it can be told would count
+            continue
         outcomes = [
             set(_with_reports(instance, _reports(instance, lower, ballot, quorum), lower, proposal.time_ns))
             for quorum in _possible_quorums(instance, ballot)
         ]
         certain = set.intersection(*outcomes) if outcomes else set()
-        if len(values) == 1 and not _is_rival(instance, lowest, ballot):
+        if is_retry:
             if situations.ADOPTED in certain and not instance.observed.proposers:
                 yield _Opportunity(situations.ADOPTED_BY_ANYONE, lowest, ballot)
             certain &= {situations.DIFFERENT_REPORTS}
@@ -278,23 +286,30 @@ def _with_reports(instance: _Instance, reports: list[_Report], lower: _LowerBall
 def _possible_quorums(instance: _Instance, ballot: Ballot) -> list[tuple[str, ...]]:
     """A proposer acts on the first quorum of promises that reaches it."""
     size = instance.electorate.promise_quorum
-    votes = instance.voted[ballot]
-    proposed_ns = _first(votes).time_ns
-    proposer = instance.proposer_of(votes)
     promises = instance.promised.get(ballot, {})
-    observed = instance.observed
-    in_time: dict[str, tuple[float, float]] = {}
-    for agent, promise in promises.items():
-        heard_ns = observed.earliest_reply_ns(promise, proposer, proposed_ns)
-        if heard_ns <= proposed_ns:
-            in_time[agent] = heard_ns, observed.latest_reply_ns(promise, proposer, proposed_ns)
-    latest_ns = sorted(latest for _, latest in in_time.values())
-    if len(in_time) >= size:
-        candidates = [agent for agent, (earliest_ns, _) in in_time.items() if earliest_ns <= latest_ns[size - 1]]
-    else:  # some promises were not printed, or have taken a detour
-        candidates = list(promises if len(promises) >= size else instance.electorate.acceptors)
+    candidates: Collection[str] = promises
+    if len(promises) < size:  # some were not printed
+        candidates = instance.electorate.acceptors
+    elif len(promises) > size:
+        candidates = _first_to_be_heard(instance, promises, instance.voted[ballot])
     quorums = list(islice(combinations(candidates, size), MAX_QUORUMS + 1))
     return quorums if len(quorums) <= MAX_QUORUMS else []
+
+
+def _first_to_be_heard(instance: _Instance, promises: dict[str, Step], votes: dict[str, Step]) -> Collection[str]:
+    """The acceptors whose promises may have been in the first quorum."""
+    size = instance.electorate.promise_quorum
+    proposed_ns = _first(votes).time_ns
+    proposer = instance.proposer_of(votes)
+    observed = instance.observed
+    heard_ns = {agent: observed.earliest_reply_ns(step, proposer, proposed_ns) for agent, step in promises.items()}
+    in_time = [agent for agent in promises if heard_ns[agent] <= proposed_ns]
+    if len(in_time) < size:  # some have taken a detour
+        return promises
+    if len(in_time) == size:
+        return in_time
+    latest_ns = sorted(observed.latest_reply_ns(promises[agent], proposer, proposed_ns) for agent in in_time)
+    return [agent for agent in in_time if heard_ns[agent] <= latest_ns[size - 1]]
 
 
 def _reports(instance: _Instance, lower: _LowerBallots, ballot: Ballot, quorum: Sequence[str]) -> list[_Report]:
@@ -324,9 +339,10 @@ def _late_requests(instance: _Instance, binding_votes: _Index) -> Iterator[_Oppo
     for ballot in {*instance.voted, *instance.promises.naming_an_instance}:
         if ballot >= instance.promises.highest:
             continue
+        votes = instance.voted.get(ballot, {})
         for acceptor in instance.electorate.acceptors:
             promises = instance.promises.by_acceptor[acceptor]
-            own_vote = instance.voted.get(ballot, {}).get(acceptor)
+            own_vote = votes.get(acceptor)
             asked_until_ns = own_vote.time_ns if own_vote else math.inf
             if promises.first_above_ns(ballot) >= asked_until_ns:
                 continue
@@ -416,9 +432,13 @@ def _near_quorums(instance: _Instance) -> Iterator[_Opportunity]:
 
 def _were_counted(instance: _Instance, votes: dict[str, Step], by_ns: int) -> bool:
     """Whether the proposer or a learner had heard of all these votes by then."""
-    observed = instance.observed
-    if any(vote.time_ns >= by_ns or observed.may_be_lost(vote) for vote in votes.values()):
+    if any(vote.time_ns >= by_ns for vote in votes.values()) or not _were_heard(instance, votes, by_ns):
         return False
+    return not any(map(instance.observed.may_be_lost, votes.values()))
+
+
+def _were_heard(instance: _Instance, votes: dict[str, Step], by_ns: int) -> bool:
+    observed = instance.observed
     if observed.arrivals is None:
         return True
     proposer = instance.proposer_of(votes)

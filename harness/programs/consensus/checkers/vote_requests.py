@@ -8,7 +8,7 @@ import base64
 import math
 import re
 from collections import Counter, defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cache, cached_property, partial
 from typing import NamedTuple
 
@@ -58,7 +58,7 @@ class VoteRequests:
         firsts = list({(vote.instance, vote.value): vote for vote in reversed(asked)}.values())
         samples = firsts[:: len(firsts) // SAMPLES + 1]
         requests = list(filter(None, map(self._request_of, samples)))
-        self._known_forms = {_form(request) for request in requests}
+        self._known_requests = requests
         self._known_sizes = {request.size for request in requests}
         self.are_recognized = 2 * len(requests) >= len(samples)
 
@@ -77,10 +77,10 @@ class VoteRequests:
             return phase.end_ns if _is_same_text(one, original) else min(phase.chosen_ns, phase.end_ns)
 
         sent = self._arrivals.sent(proposer, node, begin_ns, original.sent_ns + BROADCAST_NS)
-        broadcast = [one for one in sent if one.sent_ns <= last_request_ns(one) and self._has_value(one, vote)]
+        broadcast = [one for one in self._with_value(sent, vote) if one.sent_ns <= last_request_ns(one)]
         if not any(one.size == original.size or _form(one) == _form(original) for one in broadcast):
             return []
-        distinct = {_content(one): one for one in broadcast}
+        distinct = {(proposer, node, one.size, one.preview): one for one in broadcast}
         copies = [sent_between(self._copies[key], begin_ns, last_request_ns(one)) for key, one in distinct.items()]
         return _certain_arrivals_ns(copies)
 
@@ -95,10 +95,14 @@ class VoteRequests:
         return [one.arrived_ns for one in requests if numbers <= Counter(_NUMBER.findall(one.preview))]
 
     @cached_property
+    def _known_forms(self) -> set[frozenset[str]]:
+        return set(map(_form, self._known_requests))
+
+    @cached_property
     def _copies(self) -> dict[_Content, list[Transmission]]:
         copies = defaultdict(list)
         for one in self._arrivals.all:
-            copies[_content(one)].append(one)
+            copies[one.source, one.target, one.size, one.preview].append(one)
         return copies
 
     @cached_property
@@ -119,7 +123,7 @@ class VoteRequests:
         if vote not in self._requests:
             received = self._arrivals.received(vote.line.node, vote.time_ns, BACKLOG)
             proposer = self._proposers[vote.ballot]
-            fitting = (one for one in received if one.source == proposer and self._has_value(one, vote))
+            fitting = (one for one in self._with_value(received, vote) if one.source == proposer)
             self._requests[vote] = next(fitting, None)
         return self._requests[vote]
 
@@ -127,23 +131,23 @@ class VoteRequests:
         """The request that a proposer has sent to the node when it cast its own vote."""
         begin_ns = max(phase.begin_ns, vote.time_ns - BROADCAST_NS)
         sent = self._arrivals.sent(vote.line.node, node, begin_ns, vote.time_ns + BROADCAST_NS)
-        fitting = (one for one in sent if self._has_value(one, vote))
-        known = (one for one in fitting if _form(one) in self._known_forms or one.size in self._known_sizes)
+        fitting = self._with_value(sent, vote)
+        known = (one for one in fitting if one.size in self._known_sizes or _form(one) in self._known_forms)
         return min(known, key=lambda one: abs(one.sent_ns - vote.time_ns), default=None)
 
-    def _has_value(self, transmission: Transmission, vote: Step) -> bool:
+    def _with_value(self, transmissions: list[Transmission], vote: Step) -> Iterator[Transmission]:
         plain, in_base64 = self._spellings_of(vote.value)
-        return bool(plain) and (_contains(transmission.preview, plain) or _contains(transmission.preview, in_base64))
+        for one in transmissions if plain else ():
+            preview = one.preview
+            may_have_it = plain in preview or in_base64 in preview
+            if may_have_it and (_contains(preview, plain) or _contains(preview, in_base64)):
+                yield one
 
 
 def _spellings(items_of: Callable[[str], list[str]], value: str) -> tuple[str, str]:
     """The value's first item as it is, and in base64, in which Go's JSON has bytes."""
     first_item, *_ = items_of(value) or [value]
     return first_item, base64.b64encode(first_item.encode(errors="replace")).decode()
-
-
-def _content(transmission: Transmission) -> _Content:
-    return transmission.source, transmission.target, transmission.size, transmission.preview
 
 
 def _certain_arrivals_ns(copies: list[list[Transmission]]) -> list[float]:

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from functools import cached_property
 from itertools import accumulate, chain
 
-from harness.record.activity import Act, Activity
+from harness.record.activity import Act, Activities, Activity
 from harness.record.log_lines import LogLine
 
 BEGINNING = -1
@@ -26,35 +26,42 @@ ROUNDING_NS = 1000
 """How far the time of a line may be rounded down."""
 
 
+class _Merged(dict[Iterable[Act], list[int]]):
+    """Some acts -> all their moments in order, between ``BEGINNING`` and ``NEVER``. Each list is made on first use."""
+
+    def __init__(self, by_act: dict[int, list[int]]) -> None:
+        self._by_act = by_act
+
+    def __missing__(self, acts: Iterable[Act]) -> list[int]:
+        moments = [BEGINNING, NEVER]
+        for act in acts:
+            moments += self._by_act[act]
+        moments.sort()
+        self[acts] = moments
+        return moments
+
+
 class Timeline:
+    """It must be complete before the first query."""
+
     def __init__(self) -> None:
         self.moments: dict[int, list[int]] = defaultdict(list)
         """By the kind of act."""
+        self._merged = _Merged(self.moments)
 
     def first(self, acts: Iterable[Act], after: int) -> int:
-        first = NEVER
-        for act in acts:
-            moments = self.moments[act]
-            if moments and moments[-1] > after and (moment := moments[bisect_right(moments, after)]) < first:
-                first = moment
-        return first
+        moments = self._merged[acts]
+        return moments[bisect_right(moments, after)] if after < NEVER else NEVER
 
     def last(self, acts: Iterable[Act], before: int) -> int:
-        last = BEGINNING
-        for act in acts:
-            moments = self.moments[act]
-            if moments and moments[0] < before and (moment := moments[bisect_left(moments, before) - 1]) > last:
-                last = moment
-        return last
+        moments = self._merged[acts]
+        return moments[bisect_left(moments, before, 1) - 1]
 
     def has(self, acts: Iterable[Act], after: int = BEGINNING, before: int = NEVER) -> bool:
-        for act in acts:
-            moments = self.moments[act]
-            if moments and moments[-1] > after and moments[bisect_right(moments, after)] < before:
-                return True
-        return False
+        moments = self._merged[acts]
+        return after < before and moments[bisect_right(moments, after)] < before
 
-    @property
+    @cached_property
     def sends(self) -> tuple[Act, ...]:
         """How it sends its messages. Beside a network, pipes carry only such things as lines and wake-ups."""
         return (Act.SEND,) if self.moments[Act.SEND] else (Act.PASS,)
@@ -69,6 +76,11 @@ class Thread(Timeline):
     def syncs_after_input(self) -> bool:
         """Such a thread takes steps, and does not merely print them."""
         return self.has((Act.SYNC,), self.process.first((Act.RECEIVE,), BEGINNING))
+
+    @cached_property
+    def stores_alone(self) -> bool:
+        """Whether no other thread of its process stores anything."""
+        return self.process.storers <= {self}
 
     def turns_away(self, after: int) -> int:
         """When it is done with what it was doing: it turns to its next input, or it has ended."""
@@ -134,20 +146,23 @@ class IdleTimes:
 
 
 class Timelines:
-    def __init__(self, rows: list[Activity], started_ns: int) -> None:
-        self._rows = rows
+    def __init__(self, rows: Activities, started_ns: int) -> None:
+        self._times_ns = rows.times_ns
+        self._kinds = rows.kinds
         self._started_ns = started_ns
         self.lives: dict[int, list[Life]] = defaultdict(list)
         """By the number of the node."""
         self._processes: dict[int, Process] = {}
         self._threads: dict[int, Thread] = {}
-        self._print_times_ns: dict[Process, list[float]] = {}
+        self._prints: dict[int, tuple[list[int], list[int]]] = {}
+        """By the id of the process: the moments of its writes, and their times."""
         self._idle_times: dict[Process | Life, IdleTimes] = {}
-        alike: dict[tuple[int, int, int], list[int]] = defaultdict(list)
-        for moment, row in enumerate(rows):
-            alike[row.pid, row.thread, row.act].append(moment)
+        self._thread_of_kind: dict[bytes, Thread] = {}
+        alike: dict[bytes, list[int]] = defaultdict(list)
+        for moment, kind in enumerate(rows.kinds):
+            alike[kind].append(moment)
         for moments in alike.values():  # in the order of their first rows
-            self._add(rows[moments[0]], moments)
+            self._add(rows.at(moments[0]), moments)
         for timeline in (*self._processes.values(), *self._threads.values(), *chain(*self.lives.values())):
             for moments in timeline.moments.values():
                 moments.sort()
@@ -158,7 +173,9 @@ class Timelines:
         process.moments[row.act] += moments
         process.life.moments[row.act] += moments
         if row.thread:
-            (self._threads.get(row.thread) or self._add_thread(process, row.thread)).moments[row.act] += moments
+            thread = self._threads.get(row.thread) or self._add_thread(process, row.thread)
+            thread.moments[row.act] += moments
+            self._thread_of_kind[self._kinds[moments[0]]] = thread
         elif row.act in ENDS:
             process.end = moments[-1]
             if all(other.end != NEVER for other in process.life.processes):
@@ -167,7 +184,7 @@ class Timelines:
     @property
     def is_complete(self) -> bool:
         """Whether the activity was recorded up to the end of the run."""
-        return bool(self._rows) and all(process.end != NEVER for process in self._processes.values())
+        return bool(self._kinds) and all(process.end != NEVER for process in self._processes.values())
 
     def _add_process(self, node: int, pid: int, moment: int) -> Process:
         lives = self.lives[node]
@@ -188,12 +205,12 @@ class Timelines:
             return -math.inf
         if moment == NEVER:
             return math.inf
-        return self._rows[moment].time_ns - self._started_ns - ROUNDING_NS
+        return self._times_ns[moment] - self._started_ns - ROUNDING_NS
 
     def rests_ns(self, node: int) -> list[int]:
         """The exact times at which the node became idle."""
         rests = (moment for life in self.lives.get(node, ()) for moment in life.moments[Act.NODE_REST])
-        return [self._rows[moment].time_ns - self._started_ns for moment in rests]
+        return [self._times_ns[moment] - self._started_ns for moment in rests]
 
     def idle_times(self, timeline: Process | Life) -> IdleTimes:
         if timeline not in self._idle_times:
@@ -201,18 +218,19 @@ class Timelines:
         return self._idle_times[timeline]
 
     def thread_at(self, moment: int) -> Thread:
-        return self._threads[self._rows[moment].thread]
+        return self._thread_of_kind[self._kinds[moment]]
 
     def moment_of(self, line: LogLine) -> int | None:
         """The write that has printed the line. A line without a newline has the time of its process's end."""
-        process = self._processes.get(line.pid)
-        if process is None:
-            return None
-        prints = process.moments[Act.PRINT]
-        if process not in self._print_times_ns:
-            self._print_times_ns[process] = list(map(self.time_ns, prints))
-        position = bisect_right(self._print_times_ns[process], line.time_ns)
+        prints, times_ns = self._prints.get(line.pid) or self._add_prints(line.pid)
+        position = bisect_right(times_ns, line.time_ns)
         return prints[position - 1] if position else None
+
+    def _add_prints(self, pid: int) -> tuple[list[int], list[int]]:
+        prints = self._processes[pid].moments[Act.PRINT] if pid in self._processes else []
+        zero_ns = self._started_ns + ROUNDING_NS
+        self._prints[pid] = prints, [self._times_ns[moment] - zero_ns for moment in prints]
+        return self._prints[pid]
 
     def restart_after(self, process: Process) -> int:
         """When its node next starts a process."""

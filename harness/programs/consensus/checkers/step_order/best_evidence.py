@@ -23,6 +23,6 @@ def uncertainty_in(case: Case, agents: dict[str, str], steps: list[Step]) -> Unc
     """``agents``: agent -> node, for all of one kind, such as the acceptors. ``steps``: all that they have printed."""
     timelines = timelines_of(case)
     moments = {step: moment for step in steps if (moment := timelines.moment_of(step.line)) is not None}
-    if not timelines.is_complete or len(moments) < len(set(steps)):
+    if not timelines.is_complete or not all(map(moments.__contains__, steps)):
         return MarginUncertainty(case, agents, steps)
     return ActivityUncertainty(record_of(case), timelines, agents, moments)

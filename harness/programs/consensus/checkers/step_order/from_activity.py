@@ -54,7 +54,7 @@ class ActivityUncertainty(Uncertainty):
         super().__init__(record)
         self._timelines = timelines
         self._moments = moments
-        self._printers = Printers(timelines, moments, record.logs.unsorted())
+        self._printers = Printers(timelines, moments, record.logs.lines_per_write())
         self._overlaps = Overlaps(timelines, self._printers, recovers=bool(record.declared.restarts))
         numbers = {node: number for number, node in enumerate(record.declared.roles)}
         self._lives = {agent: timelines.lives[numbers[node]] for agent, node in agents.items()}
@@ -158,7 +158,7 @@ class ActivityUncertainty(Uncertainty):
         storers = process.storers
         if finished == reply and (storers <= printer.threads[process] or process.has((Act.SYNC,), began, write)):
             return True
-        if storers <= {thread} and process.has(process.sends, finished):
+        if thread.stores_alone and process.has(process.sends, finished):
             return True
         return process.has(_REST, finished) and process.has(process.sends, request)
 

@@ -10,10 +10,9 @@ line from a `QueueListener`, `tee` or a main process shows only that the step ca
 
 from bisect import bisect_left
 from collections import Counter, defaultdict
-from collections.abc import Iterable
 from dataclasses import dataclass, field
 from functools import cached_property
-from itertools import pairwise, permutations
+from itertools import chain, pairwise, permutations
 from operator import itemgetter
 
 from harness.programs.consensus.checkers.printed_record import Step
@@ -27,7 +26,6 @@ from harness.programs.consensus.checkers.step_order.activity_timelines import (
     Timelines,
 )
 from harness.record.activity import Act
-from harness.record.log_lines import LogLine
 
 HABIT_SHARE = 1 / 4
 """What follows this share of the prints is no accident, such as a wake at the release of a lock."""
@@ -52,7 +50,7 @@ class Printer:
 
     def add_new_step(self, step: Step, write: int) -> None:
         self.new_steps += 1
-        if write not in self.samples[-1:]:
+        if not self.samples or self.samples[-1] != write:
             self.samples.append(write)
         if step.value:
             self.new_votes.append(write)
@@ -64,7 +62,7 @@ class Printer:
     @cached_property
     def threads(self) -> dict[Process, set[Thread]]:
         threads = defaultdict(set)
-        for thread in map(self.timelines.thread_at, self.writes):
+        for thread in dict.fromkeys(map(self.timelines.thread_at, self.writes)):
             threads[thread.process].add(thread)
         return dict(threads)
 
@@ -86,13 +84,26 @@ class Printer:
 
     def is_held_back(self, write: int) -> bool:
         """Whether it may be a flush: it has several lines, or neither follows an input nor leads to a reply."""
+        if self.lines[write] > 1:
+            return True
+        if write in self._answered_samples or self.is_thread or self.is_answered(write):
+            return False
         process = self.timelines.thread_at(write).process
-        has_cause = process.has((Act.RECEIVE, Act.SYNC), process.last((Act.REST,), write), write)
-        return self.lines[write] > 1 or not (has_cause or self.is_thread or self.is_answered(write))
+        return not process.has((Act.RECEIVE, Act.SYNC), process.last((Act.REST,), write), write)
 
     @cached_property
+    def _answered_samples(self) -> set[int]:
+        return set(filter(self.is_answered, self.samples))
+
+    @property
     def answered_writes(self) -> int:
-        return sum(map(self.is_answered, self.samples))
+        return len(self._answered_samples)
+
+    @property
+    def held_back_writes(self) -> int:
+        answered = self._answered_samples
+        suspects = [write for write in self.samples if write not in answered or self.lines[write] > 1]
+        return sum(map(self.is_held_back, suspects))
 
     @cached_property
     def has_batches(self) -> bool:
@@ -135,21 +146,23 @@ class Printer:
 class Printers:
     """Agents of one kind run the same code, so their habits are counted together."""
 
-    def __init__(self, timelines: Timelines, moments: dict[Step, int], lines: Iterable[LogLine]) -> None:
-        """``lines``: all that was printed."""
-        times_ns = {step.time_ns for step in moments}
-        lines_per_write = Counter((line.pid, line.time_ns) for line in lines if line.time_ns in times_ns)
+    def __init__(
+        self, timelines: Timelines, moments: dict[Step, int], lines_per_write: Counter[tuple[int, int]]
+    ) -> None:
+        """``lines_per_write`` counts all that was printed, by process id and time."""
         self.of: dict[str, Printer] = defaultdict(lambda: Printer(timelines))
         agents: dict[Thread, set[str]] = defaultdict(set)
         seen = set()
         for step, moment in sorted(moments.items(), key=itemgetter(1)):
             printer = self.of[step.agent]
-            printer.lines[moment] = max(1, lines_per_write[step.line.pid, step.time_ns])  # a cut line is not among them
+            printer.lines[moment] = lines_per_write[step.line.pid, step.time_ns] or 1  # a cut line is not among them
             identity = (step.agent, step.instance, step.ballot, step.value)
             if identity not in seen:
                 printer.add_new_step(step, moment)
-            seen.add(identity)
-            agents[timelines.thread_at(moment)].add(step.agent)
+                seen.add(identity)
+        for agent, printer in self.of.items():
+            for thread in chain(*printer.threads.values()):
+                agents[thread].add(agent)
         for names in agents.values():
             for name in names:
                 self.of[name].is_shared |= len(names) > 1
@@ -157,13 +170,18 @@ class Printers:
             if not one.threads.keys().isdisjoint(other.threads):
                 one.neighbours.append(other)
         self.threads = set(agents)
-        prompt = [printer for printer in self.of.values() if not printer.is_relayed]
-        writes = sum(len(printer.samples) for printer in prompt)
-        held_back = sum(printer.is_held_back(write) for printer in prompt for write in printer.samples)
-        self.buffer_lines = held_back > HABIT_SHARE * writes
-        self.reply_at_once = 2 * sum(printer.answered_writes for printer in prompt) > writes
-        self.has_relays = len(prompt) < len(self.of)
+        self._prompt = [printer for printer in self.of.values() if not printer.is_relayed]
+        self._prompt_writes = sum(len(printer.samples) for printer in self._prompt)
+        self.has_relays = len(self._prompt) < len(self.of)
         self._timelines = timelines
+
+    @cached_property
+    def buffer_lines(self) -> bool:
+        return sum(printer.held_back_writes for printer in self._prompt) > HABIT_SHARE * self._prompt_writes
+
+    @cached_property
+    def reply_at_once(self) -> bool:
+        return 2 * sum(printer.answered_writes for printer in self._prompt) > self._prompt_writes
 
     def is_relayed(self, agent: str) -> bool:
         printer = self.of[agent]

@@ -16,6 +16,7 @@ seen may still keep its state elsewhere, so the same rules hold for it.
 
 from collections.abc import Iterable
 from functools import cached_property
+from itertools import filterfalse, islice
 
 from harness.programs.consensus.checkers.step_order.activity_timelines import (
     BEGINNING,
@@ -44,6 +45,7 @@ class Overlaps:
         self._recovers = recovers
         self._timelines = timelines
         self._printers = printers
+        self._deferred: dict[int, bool] = {}
 
     # -- the order of two lines
 
@@ -68,7 +70,7 @@ class Overlaps:
 
     def _rest_before_request(self, write: int) -> int:
         process = self._process_at(write)
-        may_have_waited = self._defers_votes or self._is_deferred(process, write)
+        may_have_waited = self._defers_votes or self._is_deferred_line(write)
         timer_ns = self._longest_timer_ns if may_have_waited else 0
         return self._finished(process, process.last(process.rests, self._work_begins(write)), timer_ns)
 
@@ -116,8 +118,10 @@ class Overlaps:
     def _is_straight(self, moment: int) -> bool:
         """Whether one thread has received a request, and stored the step before it turned to anything else."""
         thread = self._timelines.thread_at(moment)
+        if not thread.stores_alone:
+            return False
         request = thread.last(NEXT_INPUT, moment)
-        if request == BEGINNING or request != thread.last(_RECEIVE, moment) or not thread.process.storers <= {thread}:
+        if request == BEGINNING or request != thread.last(_RECEIVE, moment):
             return False
         next_input = thread.first(NEXT_INPUT, moment)
         return next_input == NEVER or thread.has(DISK, request, next_input)
@@ -147,18 +151,22 @@ class Overlaps:
     def _process_at(self, moment: int) -> Process:
         return self._timelines.thread_at(moment).process
 
-    @cached_property
-    def _deferred_votes(self) -> list[int]:
-        return [write for write in self._votes if self._is_deferred(self._process_at(write), write)]
+    def _is_deferred_line(self, write: int) -> bool:
+        if write not in self._deferred:
+            self._deferred[write] = self._is_deferred(self._process_at(write), write)
+        return self._deferred[write]
 
-    @property
+    @cached_property
     def _defers_votes(self) -> bool:
         """A leader's own votes may follow a timer in any program, but they are at most half of all."""
-        return 2 * len(self._deferred_votes) > len(self._votes)
+        prompt_votes = filterfalse(self._is_deferred_line, self._votes)
+        half = (len(self._votes) + 1) // 2
+        return len(list(islice(prompt_votes, half))) < half
 
     @cached_property
     def _longest_timer_ns(self) -> float:
-        return max((self._timer_ns(self._process_at(write), write) for write in self._deferred_votes), default=0)
+        deferred = filter(self._is_deferred_line, self._votes)
+        return max((self._timer_ns(self._process_at(write), write) for write in deferred), default=0)
 
     @cached_property
     def _lives(self) -> set[Life]:
@@ -181,9 +189,8 @@ class Overlaps:
         """Whether steps wait for the disk work of threads that print nothing, for timers, or for each other."""
         if not self._commits:
             return False
-        hands_over = any(
-            not process.storers <= self._printers.threads for process in map(self._process_at, self._votes)
-        )
+        voting = {thread.process for thread in set(map(self._timelines.thread_at, self._votes))}
+        hands_over = any(not process.storers <= self._printers.threads for process in voting)
         return hands_over or self._defers_votes or self._shares_commits
 
     @cached_property

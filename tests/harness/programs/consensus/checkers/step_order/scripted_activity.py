@@ -12,17 +12,17 @@
 """
 
 import re
+from collections import Counter
 from itertools import count
-from types import SimpleNamespace
 
-from msgspec.structs import replace
+from msgspec.structs import astuple, replace
 
 from harness.programs.consensus.checkers.printed_record import ConsensusRecord, Step
 from harness.programs.consensus.checkers.step_order.activity_timelines import ENDS, Timelines
 from harness.programs.consensus.checkers.step_order.from_activity import ActivityUncertainty
 from harness.programs.consensus.checkers.step_order.output_paths import Printers
 from harness.programs.consensus.system import Declaration
-from harness.record.activity import Act, Activity
+from harness.record.activity import ROW, Act, Activities, Activity
 from harness.record.log_lines import LogLine
 from nemesis.plan import MILLISECOND, SECOND
 
@@ -55,7 +55,7 @@ class Scripted:
                 self._do(node, _ITEM.fullmatch(item))
         for node, process in list(self._pids):
             self._do(node, _ITEM.fullmatch(f"{process}:crash"))
-        self.timelines = Timelines(self.rows, STARTED_NS)
+        self.timelines = timelines_of(self.rows)
 
     def _do(self, node, item):
         self._now_ns += ACT_NS
@@ -89,15 +89,25 @@ class Scripted:
     def steps(self):
         return list(self.moments)
 
+    def unsorted(self):
+        return self.lines
+
+    def lines_per_write(self):
+        return Counter((line.pid, line.time_ns) for line in self.lines)
+
     def printers(self):
-        return Printers(self.timelines, self.moments, self.lines)
+        return Printers(self.timelines, self.moments, self.lines_per_write())
 
     def uncertainty(self):
         declared = Declaration(dict.fromkeys(NODES, ""), learned="")
-        record = ConsensusRecord(declared, SimpleNamespace(unsorted=lambda: self.lines), None, STARTED_NS)
+        record = ConsensusRecord(declared, self, None, STARTED_NS)
         record.printed = lambda _: self.steps
         agents = {"n1": "n1"} | {step.agent: step.line.node for step in self.steps}
         return ActivityUncertainty(record, self.timelines, agents, self.moments)
+
+
+def timelines_of(rows):
+    return Timelines(Activities(b"".join(ROW.pack(*astuple(row)) for row in rows)), STARTED_NS)
 
 
 def times(number, script):

@@ -6,11 +6,11 @@ from itertools import combinations
 
 import pytest
 
-from harness.programs.consensus.checkers.step_order.activity_timelines import BEGINNING, NEVER, ROUNDING_NS, Timelines
+from harness.programs.consensus.checkers.step_order.activity_timelines import BEGINNING, NEVER, ROUNDING_NS
 from harness.record.activity import Act
 from harness.record.log_lines import LogLine
 from nemesis.plan import MILLISECOND
-from tests.harness.programs.consensus.checkers.step_order.scripted_activity import STARTED_NS, Scripted
+from tests.harness.programs.consensus.checkers.step_order.scripted_activity import Scripted, timelines_of
 
 ITEMS = ("receive", "2:receive", "send", "2:store", "vote", "2:vote", "wait", "2:sleep", "rest", "rest", "3", "7")
 WAITING = (Act.WAIT, Act.SLEEP, Act.REST)
@@ -72,7 +72,7 @@ def test_times_beyond_the_record_are_infinite():
 @pytest.mark.parametrize(("rows", "is_complete"), [(0, False), (3, False), (4, True)])
 def test_record_is_complete_once_every_process_has_ended(rows, is_complete):
     run = Scripted("receive, b1:receive, exit, b:crash")
-    assert Timelines(run.rows[:rows], STARTED_NS).is_complete == is_complete
+    assert timelines_of(run.rows[:rows]).is_complete == is_complete
 
 
 @pytest.mark.parametrize(
