@@ -10,29 +10,39 @@ from decimal import Decimal
 from itertools import permutations
 
 from harness.host.run_cache import cached_for_run
-from nemesis.triggers.printed_ballots import Ballot, Reading, as_fraction, likeliest_reading, parts_of, textual_ids
+from nemesis.triggers import printed_ballots
+from nemesis.triggers.printed_ballots import as_fraction, likeliest_reading, parts_of, textual_ids
 
-__all__ = ["Ballot", "Reading", "readings"]
+Ballot = tuple[int, ...]
+"""Its rank among the ballots of a reading. The empty tuple is below all."""
+Reading = dict[str, Ballot]
 
 MAX_PERMUTED_IDS = 5
 _HEXADECIMAL = re.compile(r"(?:0[xX])?[0-9a-fA-F]+")
 
 
-def readings(texts: Collection[str]) -> list[Reading]:
-    """Each gives another order. The likeliest comes first."""
-    return cached_for_run((readings, frozenset(texts)), lambda: _distinct_readings(texts))
+def readings(texts: Collection[str]) -> Iterator[Reading]:
+    """Each gives another order. The likeliest comes first, and is usually the only one that is needed."""
+    key = frozenset(texts)
+    likeliest = cached_for_run((likeliest_reading, key), lambda: _ranked(likeliest_reading(texts)))
+    yield likeliest
+    yield from cached_for_run((readings, key), lambda: _other_readings(likeliest))
 
 
-def _distinct_readings(texts: Collection[str]) -> list[Reading]:
-    by_order: dict[tuple[int, ...], Reading] = {}
-    for reading in _candidates(texts):
-        ranks = {ballot: rank for rank, ballot in enumerate(sorted(set(reading.values())))}
-        by_order.setdefault(tuple(ranks[reading[text]] for text in texts), reading)
-    return list(by_order.values())
+def _ranked(reading: printed_ballots.Reading) -> Reading:
+    ranks = {ballot: (rank,) if ballot else () for rank, ballot in enumerate(sorted(set(reading.values())))}
+    return {text: ranks[ballot] for text, ballot in reading.items()}
 
 
-def _candidates(texts: Collection[str]) -> Iterator[Reading]:
-    yield likeliest_reading(texts)
+def _other_readings(likeliest: Reading) -> list[Reading]:
+    distinct = [likeliest]
+    for reading in map(_ranked, _candidates(list(likeliest))):
+        if reading not in distinct:
+            distinct.append(reading)
+    return distinct[1:]
+
+
+def _candidates(texts: Collection[str]) -> Iterator[printed_ballots.Reading]:
     yield {text: as_fraction(text) for text in texts}
     if all(map(_HEXADECIMAL.fullmatch, texts)):
         yield {text: ((Decimal(int(text, 16)), ""),) for text in texts}

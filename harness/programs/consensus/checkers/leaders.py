@@ -7,13 +7,15 @@ Times count from the start of the load.
 """
 
 from bisect import bisect_left, bisect_right
-from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
 from itertools import groupby
+from operator import attrgetter
 from typing import NamedTuple
 
 from harness.checkers.case import Case
 from harness.programs.consensus.checkers.ballot_owners import proposers_of
+from harness.programs.consensus.checkers.ballot_series import quorums
 from harness.programs.consensus.checkers.printed_record import ConsensusRecord, Step, record_of
 from harness.programs.consensus.checkers.recorded_messages import arrivals_in
 from harness.record.rows import NO_NODE
@@ -39,7 +41,7 @@ def terms_of(case: Case) -> list[Term]:
     choices = _choices(votes, quorum)
     leaders = _leaders(case, record, promises, [choice.first_vote for choice in choices])
     # The quorum of phase 1 must meet each one of phase 2.
-    prepared_ns = {(last.instance, last.ballot): last.time_ns for _, last in _quorums(promises, acceptors - quorum + 1)}
+    prepared_ns = {(last.instance, last.ballot): last.time_ns for _, last in quorums(promises, acceptors - quorum + 1)}
     terms: list[Term] = []
     for ballot, series in groupby(choices, key=lambda choice: choice.first_vote.ballot):
         first, *later = series
@@ -57,27 +59,15 @@ def terms_of(case: Case) -> list[Term]:
 def _choices(votes: Iterable[Step], quorum: int) -> list[_Choice]:
     """Only the first choice of each instance counts. A later ballot merely repeats it."""
     choices: dict[str, _Choice] = {}
-    for first, last in _quorums(votes, quorum):
-        choices.setdefault(first.instance, _Choice(first, last.time_ns))
+    for first, last in quorums(votes, quorum):
+        if first.instance not in choices:
+            choices[first.instance] = _Choice(first, last.time_ns)
     return list(choices.values())
 
 
-def _quorums(steps: Iterable[Step], size: int) -> Iterator[tuple[Step, Step]]:
-    """The first step of each ballot in each instance, and the one that completed its quorum, in the order of the latter."""
-    firsts: dict[tuple[str, str], Step] = {}
-    agents: dict[tuple[str, str], set[str]] = defaultdict(set)
-    for step in steps:
-        key = (step.instance, step.ballot)
-        first = firsts.setdefault(key, step)
-        if step.agent not in agents[key]:
-            agents[key].add(step.agent)
-            if len(agents[key]) == size:
-                yield first, step
-
-
 def _election_ns(promises: Sequence[Step], previous: Term | None, won_ns: int) -> int:
-    first = bisect_right(promises, previous.chosen_ns[-1], key=lambda step: step.time_ns) if previous else 0
-    between = promises[first : bisect_left(promises, won_ns, key=lambda step: step.time_ns)]
+    first = bisect_right(promises, previous.chosen_ns[-1], key=attrgetter("time_ns")) if previous else 0
+    between = promises[first : bisect_left(promises, won_ns, key=attrgetter("time_ns"))]
     return next((step.time_ns for step in between if not previous or step.ballot != previous.ballot), won_ns)
 
 
@@ -121,8 +111,9 @@ def _first_printers(record: ConsensusRecord, promises: Sequence[Step], first_vot
     for ballot, votes in by_ballot.items():
         first_voter = _standing_out([vote.line.node for vote in votes])
         first_learner = _standing_out([first_learners.get(vote.instance, "") for vote in votes])
-        for node, signs in Counter([first_promisers.get(ballot, ""), first_voter, first_learner]).items():
-            if signs >= 2 and node in record.declared.takers:
+        signs = [first_promisers.get(ballot, ""), first_voter, first_learner]
+        for node in signs:
+            if signs.count(node) >= 2 and node in record.declared.takers:
                 leaders[ballot] = node
     return leaders
 
@@ -131,13 +122,16 @@ def _sources(record: ConsensusRecord, names: Sequence[str]) -> dict[str, list[st
     """Ballot -> for each value that it was the first to propose, the node that was given that value."""
     given_to = {request.value: names[request.node] for request in record.requests if request.node != NO_NODE}
     sources: dict[str, list[str]] = defaultdict(list)
+    first_ballots: dict[str, str] = {}
     for vote in record.steps("accepted"):
-        for item in record.items_of(vote.value):
+        first_ballots.setdefault(vote.value, vote.ballot)
+    for value, ballot in first_ballots.items():
+        for item in record.items_of(value):
             if item in given_to:
-                sources[vote.ballot].append(given_to.pop(item))
+                sources[ballot].append(given_to.pop(item))
     return sources
 
 
 def _standing_out(nodes: Sequence[str]) -> str:
-    [(node, times)] = Counter(nodes).most_common(1)
-    return node if times >= CLEAR_SHARE * len(nodes) else ""
+    node = max(set(nodes), key=nodes.count)
+    return node if nodes.count(node) >= CLEAR_SHARE * len(nodes) else ""

@@ -6,10 +6,10 @@ from operator import itemgetter
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording
 from harness.programs.checks.facts import node_of
+from harness.programs.consensus.checkers.ballot_order import readings
 from harness.programs.consensus.checkers.printed_record import record_of
 from harness.programs.consensus.strategy.states import RESTARTED, Step, states_in
 from nemesis.faults import Trait, has_trait
-from nemesis.triggers.printed_ballots import likeliest_reading
 from nemesis.triggers.printed_steps import ACCEPTED, LEARNED, PROMISED
 
 
@@ -25,7 +25,7 @@ def _steps(case: Case) -> list[tuple[int, Step]]:
     record = record_of(case)
     printed = {PROMISED: record.steps(PROMISED), ACCEPTED: record.steps(ACCEPTED), LEARNED: record.decisions}
     of_acceptors = printed[PROMISED] + printed[ACCEPTED]
-    order = likeliest_reading({step.ballot for step in of_acceptors})
+    order = next(readings({step.ballot for step in of_acceptors}))
     steps = [
         (step.time_ns, Step(kind, step.agent, step.instance, order.get(step.ballot, ()), step.value))
         for kind, own_steps in printed.items()

@@ -34,7 +34,7 @@ from nemesis.targets import majority_size
 
 IN_FLIGHT_NS = 50 * MILLISECOND
 """If a value's submission is unknown, a decision this soon after a node has left may still be that node's work."""
-_KEEP_AWAY = (Trait.FREEZES, Trait.ISOLATES, Trait.RESTARTS)
+_KEEP_AWAY = Trait.FREEZES | Trait.ISOLATES | Trait.RESTARTS
 
 
 def counts(case: Case) -> dict[str, dict[str, int]]:
@@ -107,15 +107,15 @@ class _Election:
             sorted(set(self._record.learners.values())),
             arrivals,
             requests if requests and requests.are_recognized else None,
-            may_be_lost=lambda step: has_crashes and uncertainty().may_be_lost(step),
-            earliest_ns=lambda step: uncertainty().earliest_ns(step),
+            may_be_lost=cache(lambda step: has_crashes and uncertainty().may_be_lost(step)),
+            earliest_ns=cache(lambda step: uncertainty().earliest_ns(step)),
             has_read=self._has_read,
         )
 
     def _has_read(self, acceptor: str, arrived_ns: float) -> bool:
         """Before a crash, only an idle node is known to have read all that had arrived."""
         downtimes = self._downtimes[acceptor]
-        crash_ns = min((begin_ns for begin_ns, end_ns in downtimes if end_ns > arrived_ns), default=None)
+        crash_ns = min([begin_ns for begin_ns, end_ns in downtimes if end_ns > arrived_ns], default=None)
         if crash_ns is None:
             return arrived_ns < self._case.ended_ns - self._case.started_ns
         if not self._rests_ns:
@@ -136,7 +136,7 @@ class _Election:
 
 def _of_votes(record: ConsensusRecord, election: _Election) -> dict[str, int]:
     promises, votes = election.promises, election.votes
-    reading, *_ = readings({step.ballot for step in promises + votes})
+    reading = next(readings({step.ballot for step in promises + votes}))
     observed = election.observed()
     reached = count_ballot_situations(promises, votes, election.quorum)
     reached += count_exposures(promises, votes, reading, election.electorate, observed)
@@ -188,7 +188,7 @@ def _suspicious_steps(case: Case) -> Counter[str]:
 
 def count_ballot_situations(promises: list[Step], votes: list[Step], quorum: int) -> Counter[str]:
     """The wider counts. A promise for all instances is no ballot in any of them until it has a vote there."""
-    reading, *_ = readings({step.ballot for step in promises + votes})
+    reading = next(readings({step.ballot for step in promises + votes}))
     promises_in: dict[str, list[Step]] = defaultdict(list)
     votes_in: dict[str, list[Step]] = defaultdict(list)
     for steps, by_instance in ((promises, promises_in), (votes, votes_in)):
@@ -202,12 +202,15 @@ def count_ballot_situations(promises: list[Step], votes: list[Step], quorum: int
 
 
 def _in_instance(promises: list[Step], votes: list[Step], reading: Reading, quorum: int) -> Iterator[str]:
+    has_one_ballot = len({reading[step.ballot] for step in promises + votes}) == 1
+    if has_one_ballot and len({vote.value for vote in votes}) == 1:
+        return
     voters: dict[tuple[Ballot, str], set[str]] = defaultdict(set)
     for vote in votes:
         voters[reading[vote.ballot], vote.value].add(vote.agent)
     highest = max(ballot for ballot, _ in voters)
     earlier = {(ballot, value): agents for (ballot, value), agents in voters.items() if ballot < highest}
-    if len({reading[step.ballot] for step in promises + votes}) > 1:
+    if not has_one_ballot:
         yield situations.SECOND_BALLOT
     if any(len(agents) >= quorum for agents in earlier.values()):
         yield situations.AFTER_CHOICE
@@ -239,7 +242,7 @@ def _has_new_ballot_after_restart(steps: list[Step], reading: Reading) -> bool:
 
 def absences(case: Case) -> list[InjectedFault]:
     """The faults that have kept some agents from taking part."""
-    faults = (fault for fault in Recording(case).faults if any(has_trait(fault.kind, trait) for trait in _KEEP_AWAY))
+    faults = (fault for fault in Recording(case).faults if has_trait(fault.kind, _KEEP_AWAY))
     # A partition with a window lets the agent answer new calls.
     return [fault for fault in faults if fault.index < 0 or not case.plan.faults[fault.index].params.get("window_ns")]
 
@@ -347,15 +350,15 @@ class _DecisionsInAbsence:
 def _competing_values(record: ConsensusRecord) -> int:
     """The values that were submitted while another node's value was waiting. Of the two, one or both were learned."""
     is_single = record.declared.single_decree
-    decided_ns = min((step.time_ns for step in record.decisions), default=None)
+    decided_ns = record.decisions[0].time_ns if record.decisions else None
     waiting_until_ns: dict[int, int] = {}
     competing = 0
     for request in record.requests:
         until_ns = decided_ns if is_single else request.learned_ns
         if until_ns is None or request.node == NO_NODE or request.is_refused:
             continue
-        others_ns = [time_ns for node, time_ns in waiting_until_ns.items() if node != request.node]
-        competing += any(time_ns > request.time_ns for time_ns in others_ns)
+        waiting = {node for node, time_ns in waiting_until_ns.items() if time_ns > request.time_ns}
+        competing += bool(waiting - {request.node})
         waiting_until_ns[request.node] = max(until_ns, waiting_until_ns.get(request.node, until_ns))
     return competing
 
@@ -366,10 +369,13 @@ def _handed_over(record: ConsensusRecord, faults: list[InjectedFault]) -> int:
     for step in record.decisions:
         if step.instance and step.line.node != first[step.instance].evidence.line.node:
             second_lines.setdefault(step.instance, step)
-    handed_over = 0
-    for instance, second in second_lines.items():
-        node = first[instance].evidence.line.node
-        learned_ns = second.time_ns
-        active = [fault for fault in faults if fault.start_ns + IN_FLIGHT_NS < learned_ns <= fault.end_ns]
-        handed_over += any(node in away and second.line.node not in away for away in map(_away, active))
-    return handed_over
+    seconds = list(second_lines.values())
+    handed_over = set()
+    for fault in faults:
+        away = _away(fault)
+        start = bisect_right(seconds, fault.start_ns + IN_FLIGHT_NS, key=attrgetter("time_ns"))
+        end = bisect_right(seconds, fault.end_ns, key=attrgetter("time_ns"))
+        for second in seconds[start:end]:
+            if first[second.instance].evidence.line.node in away and second.line.node not in away:
+                handed_over.add(second.instance)
+    return len(handed_over)

@@ -11,6 +11,7 @@ from weakref import WeakKeyDictionary
 
 from harness.checkers.case import Case
 from harness.programs.consensus.checkers.ballot_order import Reading, readings
+from harness.programs.consensus.checkers.ballot_series import ballots_only_rise
 from harness.programs.consensus.checkers.printed_record import Step, quoted, record_of
 from harness.programs.consensus.checkers.step_order.best_evidence import uncertainty_in
 from harness.programs.consensus.checkers.step_order.hidden_steps import ALL_INSTANCES
@@ -65,19 +66,20 @@ def _find_descents(case: Case) -> list[Descent]:
 
 def descents(promises: list[Step], votes: list[Step], precedes: Precedes) -> list[Descent]:
     """If the ballots can be ordered in two ways, the one in the program's favour counts."""
-    steps = [*((PROMISE, step) for step in promises), *((VOTE, step) for step in votes)]
-    steps.sort(key=lambda pair: pair[1].time_ns)
-    orders = readings({step.ballot for step in promises + votes})
     found = []
-    for reading in orders:
-        found.append(list(_descents(steps, reading, precedes)))
+    for reading in readings({step.ballot for step in promises + votes}):
+        if ballots_only_rise(promises, votes, reading):
+            return []
+        found.append(list(_descents(promises, votes, reading, precedes)))
         if not found[-1]:
             break
     return min(found, key=len)
 
 
-def _descents(steps: list[tuple[str, Step]], reading: Reading, precedes: Precedes) -> Iterator[Descent]:
+def _descents(promises: list[Step], votes: list[Step], reading: Reading, precedes: Precedes) -> Iterator[Descent]:
     """A step that is printed again is not new: it may answer a repeated request, or be replayed from the disk."""
+    steps = [*((PROMISE, step) for step in promises), *((VOTE, step) for step in votes)]
+    steps.sort(key=lambda pair: pair[1].time_ns)
     seen = set()
     rising: dict[tuple[str, str], list[tuple[str, Step]]] = defaultdict(list)
     rising_votes: dict[tuple[str, str], list[tuple[str, Step]]] = defaultdict(list)

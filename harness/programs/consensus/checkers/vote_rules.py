@@ -3,16 +3,17 @@
 import math
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping
-from functools import partial
-from itertools import accumulate, chain
-from operator import attrgetter, itemgetter
+from collections.abc import Iterator, Mapping
+from functools import cached_property, partial
+from itertools import accumulate, chain, filterfalse
+from operator import itemgetter
 from typing import NamedTuple
 
 import msgspec
 
 from harness.checkers import vote_rules
 from harness.programs.consensus.checkers.ballot_order import Ballot, Reading
+from harness.programs.consensus.checkers.ballot_series import ballots_only_rise, quorums
 from harness.programs.consensus.checkers.printed_record import Step, quoted
 from harness.programs.consensus.checkers.step_order.activity_timelines import ROUNDING_NS
 from harness.programs.consensus.checkers.step_order.hidden_steps import ALL_INSTANCES, HiddenSteps
@@ -42,19 +43,28 @@ class Tally(msgspec.Struct):
 
 
 class _Promises:
-    """Keeps those that have raised an acceptor's ballot. They are therefore in the order of both time and ballot."""
-
     def __init__(self, reading: Reading, promises: list[Step]) -> None:
         self._reading = reading
-        self._rising: dict[tuple[str, str], list[tuple[Ballot, Step]]] = defaultdict(list)
-        self._by_instance: dict[str, list[tuple[Ballot, Step]]] = defaultdict(list)
-        with_ballots = [(reading[promise.ballot], promise) for promise in promises]
-        for ballot, promise in sorted(with_ballots, key=_BALLOT):
-            self._by_instance[promise.instance].append((ballot, promise))
-        for ballot, promise in with_ballots:
-            rising = self._rising[promise.agent, promise.instance]
+        self.steps = promises
+
+    @cached_property
+    def _by_instance(self) -> dict[str, list[tuple[Ballot, Step]]]:
+        """In the order of their ballots."""
+        by_instance = defaultdict(list)
+        for ballot, promise in sorted([(self._reading[step.ballot], step) for step in self.steps], key=_BALLOT):
+            by_instance[promise.instance].append((ballot, promise))
+        return by_instance
+
+    @cached_property
+    def _rising(self) -> dict[tuple[str, str], list[tuple[Ballot, Step]]]:
+        """Those that have raised an acceptor's ballot. They are therefore in the order of both time and ballot."""
+        by_acceptor: dict[tuple[str, str], list[tuple[Ballot, Step]]] = defaultdict(list)
+        for promise in self.steps:
+            ballot = self._reading[promise.ballot]
+            rising = by_acceptor[promise.agent, promise.instance]
             if not rising or ballot > rising[-1][0]:
                 rising.append((ballot, promise))
+        return by_acceptor
 
     def just_below(self, vote: Step) -> Step | None:
         """A promise of the next lower ballot that has been started in the vote's instance."""
@@ -89,7 +99,7 @@ def first_of_each_rule(breaches: list[Breach]) -> list[Breach]:
 
 
 class VoteRules:
-    """A step that a crash may have lost counts only in the program's favour."""
+    """A step that a crash may have lost counts only in the program's favour. The steps are in the order of time."""
 
     def __init__(
         self,
@@ -109,26 +119,32 @@ class VoteRules:
         self.hidden = HiddenSteps(quorum, reading, uncertainty, submitted_ns, promises, votes)
         self._has_promises = bool(promises)
         self._printed_promises = _Promises(reading, promises)
-        kept_promises = [step for step in promises if not uncertainty.may_be_lost(step)]
+        kept_promises = list(filterfalse(uncertainty.may_be_lost, promises))
         keeps_all = len(kept_promises) == len(promises)
         self._kept_promises = self._printed_promises if keeps_all else _Promises(reading, kept_promises)
-        self._kept_votes = [step for step in votes if not uncertainty.may_be_lost(step)]
-        self.instances: dict[str, dict[Ballot, Tally]] = self._tallies(self._kept_votes, attrgetter("instance"))
-        self._printed_votes: dict[tuple[str, str], dict[Ballot, Tally]]
+        self._votes = votes
+        self._kept_votes = list(filterfalse(uncertainty.may_be_lost, votes))
+        printed = self._tallies(votes)
+        self._kept_tallies = printed if len(self._kept_votes) == len(votes) else self._tallies(self._kept_votes)
+        self.instances: dict[str, dict[Ballot, Tally]] = {}
+        """If a ballot has several values, only the first counts here."""
+        for (instance, ballot, _), tally in self._kept_tallies.items():
+            self.instances.setdefault(instance, {}).setdefault(ballot, tally)
+        self._printed_votes: dict[tuple[str, str], dict[Ballot, Tally]] = {}
         """By instance and value."""
-        self._printed_votes = self._tallies(votes, attrgetter("instance", "value"))
+        for (instance, ballot, value), tally in printed.items():
+            self._printed_votes.setdefault((instance, value), {})[ballot] = tally
 
-    def _tallies[Key](self, votes: list[Step], key: Callable[[Step], Key]) -> dict[Key, dict[Ballot, Tally]]:
-        groups: dict[Key, dict[Ballot, Tally]] = defaultdict(dict)
+    def _tallies(self, votes: list[Step]) -> dict[tuple[str, Ballot, str], Tally]:
+        """By instance, ballot and value."""
+        tallies: dict[tuple[str, Ballot, str], Tally] = {}
         for vote in votes:
-            tallies = groups[key(vote)]
-            ballot = self.reading[vote.ballot]
-            tally = tallies.get(ballot)
-            if tally is None:
-                tallies[ballot] = Tally(vote, {vote.agent: vote})
-            elif tally.first.value == vote.value:
+            key = (vote.instance, self.reading[vote.ballot], vote.value)
+            if tally := tallies.get(key):
                 tally.voters.setdefault(vote.agent, vote)
-        return dict(groups)
+            else:
+                tallies[key] = Tally(vote, {vote.agent: vote})
+        return tallies
 
     def breaches(self, decisions: list[Step]) -> list[Breach]:
         """The earliest first."""
@@ -136,6 +152,8 @@ class VoteRules:
         return sorted(breaches, key=lambda breach: max(step.time_ns for step in breach.steps))
 
     def _reused_ballots(self) -> Iterator[Breach]:
+        if len(self._kept_tallies) == sum(map(len, self.instances.values())):
+            return
         for vote in self._kept_votes:
             first = self.instances[vote.instance][self.reading[vote.ballot]].first
             if first.value != vote.value:
@@ -147,6 +165,8 @@ class VoteRules:
 
     def _broken_promises(self) -> Iterator[Breach]:
         """Only an acceptor's first vote in a ballot counts, because it may answer a repeated request again."""
+        if ballots_only_rise(self._kept_promises.steps, self._votes, self.reading):
+            return
         tallies = [tally for ballots in self._printed_votes.values() for tally in ballots.values()]
         for vote in [vote for tally in tallies for vote in tally.voters.values()]:
             for promise in self._kept_promises.against(vote.agent, vote):
@@ -165,7 +185,6 @@ class VoteRules:
         return (is_newer and promise.time_ns < vote.time_ns) or self._uncertainty.precedes(promise, vote)
 
     def _unsafe(self) -> Iterator[Breach]:
-        lowest = {instance_and_value: min(ballots) for instance_and_value, ballots in self._printed_votes.items()}
         for tallies in self.instances.values():
             has_one_value = len(tallies) == 1 or len({tally.first.value for tally in tallies.values()}) == 1
             rivals = {} if has_one_value else dict(self._rivals(tallies))
@@ -173,8 +192,23 @@ class VoteRules:
                 vote = tally.first
                 if (rival := rivals.get(ballot)) is not None:
                     yield self._describe_unsafe(tallies[rival], vote)
-                elif ballot == lowest[vote.instance, vote.value]:
+                elif not self._is_prepared(vote) and ballot == self._lowest_ballots[vote.instance, vote.value]:
                     yield from self._unprepared(vote)
+
+    @cached_property
+    def _lowest_ballots(self) -> dict[tuple[str, str], Ballot]:
+        return {instance_and_value: min(ballots) for instance_and_value, ballots in self._printed_votes.items()}
+
+    def _is_prepared(self, vote: Step) -> bool:
+        """Whether so many acceptors had printed a promise of its ballot that the others are no quorum."""
+        last = self._phases_1.get((vote.instance, vote.ballot)) or self._phases_1.get((ALL_INSTANCES, vote.ballot))
+        return last is not None and last.time_ns < vote.time_ns
+
+    @cached_property
+    def _phases_1(self) -> dict[tuple[str, str], Step]:
+        """(instance, ballot) -> the promise that has completed its quorum."""
+        size = len(self.acceptors) - self._quorum + 1
+        return {(last.instance, last.ballot): last for _, last in quorums(self._printed_promises.steps, size)}
 
     def _rivals(self, tallies: dict[Ballot, Tally]) -> Iterator[tuple[Ballot, Ballot | None]]:
         """Each ballot with the first lower one that can choose another value, if there is any.
@@ -276,8 +310,14 @@ class VoteRules:
         return f". When ballot {vote.ballot} got a vote, {who} had printed a promise for it"
 
     def _unchosen(self, decisions: list[Step]) -> Iterator[Breach]:
+        chosen_ns: dict[tuple[str, str], float] = {}
         for decision in decisions:
-            tallies = self._printed_votes.get((decision.instance, decision.value)) or {(): Tally(decision)}
+            key = (decision.instance, decision.value)
+            if key not in chosen_ns:
+                chosen_ns[key] = self._printed_quorum_ns(key)
+            if chosen_ns[key] <= decision.time_ns:
+                continue
+            tallies = self._printed_votes.get(key) or {(): Tally(decision)}
             if vote_rules.is_chosen(tallies, decision.value, partial(self._may_be_quorum, decision)):
                 continue
             votes = [vote for tally in tallies.values() for vote in tally.voters.values()]
@@ -288,6 +328,15 @@ class VoteRules:
                 f"in one ballot (votes: {cast}). A later ballot need not keep such a value"
             )
             yield Breach("decision/no-quorum", "Premature decision", text, (*earlier, decision))
+
+    def _printed_quorum_ns(self, instance_and_value: tuple[str, str]) -> float:
+        """When a quorum had printed its votes in one ballot. No late or lost line can cast doubt on that."""
+        earliest_ns = math.inf
+        for tally in self._printed_votes.get(instance_and_value, {}).values():
+            votes = list(tally.voters.values())
+            if len(votes) >= self._quorum:
+                earliest_ns = min(earliest_ns, votes[self._quorum - 1].time_ns)
+        return earliest_ns
 
     def _may_be_quorum(self, decision: Step, tally: Tally) -> bool:
         first_vote = tally.first if tally.voters else None

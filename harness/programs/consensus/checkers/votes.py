@@ -106,17 +106,13 @@ class _Election:
         uncertainty = Uncertainty(record_of(self._case)) if is_literal else self._uncertainty
         submitted_ns = {} if is_literal else _submission_times(self._case, votes + decisions)
         counts = []
-        for reading in self._readings:
+        for reading in readings({step.ballot for step in self._steps}):
             voting = self._rules(reading, uncertainty, submitted_ns, votes)
             breaches = voting.breaches(decisions)
             if not breaches:  # if the rules hold in any order of the ballots, that order proves the run safe
                 return voting, []
             counts.append((voting, breaches))
         return min(counts, key=lambda count: (len(first_of_each_rule(count[1])), len(count[1])))
-
-    @cached_property
-    def _readings(self) -> list[Reading]:
-        return readings({step.ballot for step in self._steps})
 
     def _rules(
         self, reading: Reading, uncertainty: Uncertainty, submitted_ns: dict[str, float], votes: list[Step]

@@ -334,5 +334,5 @@ def _ballots_in(dispute: Dispute) -> dict[str, Ballot]:
             steps.append(one)
     for (name, value), steps in votes.items():
         ballots[name].proposals.append(Proposal(value, steps))
-    order, *_ = readings(ballots)
+    order = next(readings(ballots))
     return {name: ballots[name] for name in sorted(ballots, key=order.__getitem__)}
