@@ -50,6 +50,17 @@ class LearnedValues[Instance: Hashable, Evidence]:
         self.sides: dict[Instance, list[Side]] = {}
         """For each instance in ``conflicts``: its first few values, in the order in which they appeared."""
 
+    def copy(self) -> LearnedValues[Instance, Evidence]:
+        copied: LearnedValues[Instance, Evidence] = LearnedValues()
+        copied.count = self.count
+        copied.first = self.first.copy()
+        copied.conflicts = self.conflicts.copy()
+        copied.compared = self.compared.copy()
+        copied.known = {learner: instances.copy() for learner, instances in self.known.items()}
+        for instance, sides in self.sides.items():
+            copied.sides[instance] = [Side(value, learners.copy()) for value, learners in sides]
+        return copied
+
     def add(self, learner: str, instance: Instance, value: object, evidence: Evidence) -> None:
         self.count += 1
         first = self.first.get(instance)
@@ -86,7 +97,7 @@ class LearnedValues[Instance: Hashable, Evidence]:
     def missed_by(self, learner: str) -> list[Instance]:
         """The instances that only other learners have learned, the oldest first."""
         known = self.known.get(learner, set())
-        return [instance for instance in self.first if instance not in known]
+        return [instance for instance in self.first if instance not in known] if len(known) < len(self.first) else []
 
 
 def _join_side(sides: list[Side], learner: str, value: object) -> None:

@@ -6,6 +6,7 @@ last field may be only the beginning of what the program meant to print.
 
 import re
 from collections.abc import Callable, Collection
+from itertools import repeat
 
 from msgspec.structs import replace
 
@@ -14,7 +15,7 @@ from harness.programs.checks.facts import FINISHED_NOTE, node_of
 from harness.record.excuses import Excuse
 from harness.record.line_matches import swallows_another
 from harness.record.log_lines import LogLine, Logs, Printed
-from harness.record.printed_text import captures_nothing
+from harness.record.printed_text import PADDING, captures_nothing
 from harness.record.rows import FaultEvent
 from harness.text.abridging import shortened
 from nemesis.faults import Trait, has_trait
@@ -34,6 +35,8 @@ LineTest = Callable[[LogLine], bool]
 def printed_steps(logs: Logs, pattern: re.Pattern[str], is_whole: LineTest) -> list[Printed]:
     """Every match, ordered by time. ``is_whole`` says whether a line without a newline is complete."""
     steps = logs.steps(pattern)
+    if not logs.has_cut_lines:
+        return steps
     cut = logs.cut_steps(pattern)
     for position, step in enumerate(cut, 1):
         is_last = position == len(cut) or cut[position].line is not step.line
@@ -51,12 +54,12 @@ def _open_group(match: re.Match[str]) -> str:
 
 def whole_at_clean_exit(case: Case) -> LineTest:
     """A line without a newline is complete if its program has exited with code 0, and nothing has crashed before."""
-    ends = [row for row in case.faults if _is_end(row)]
+    rows = case.faults
     started_ns = case.started_ns
 
     def is_whole(line: LogLine) -> bool:
         printed_ns = started_ns + line.time_ns
-        for row in ends:
+        for row in filter(_is_end, rows):
             if row.time_ns < printed_ns - _LATE_STAMP_NS or line.node not in map(node_of, row.targets):
                 continue
             if row.edge == "begin" or row.evidence.get("code", 0) != 0:
@@ -112,13 +115,21 @@ def why_misread(logs: Logs, label: str, steps: list[Printed], pattern: re.Patter
 
 def why_empty(label: str, steps: list[Printed], names: list[str], *, may_be_empty: bool) -> str:
     """Why these groups, which make one field, do not capture it. ``may_be_empty``: in some lines, but not in all."""
+    if not names or _all_capture_something(steps, names[0]):
+        return ""
     whole = [step for step in steps if not step.open_group]
-    empty = [step for step in whole if names and captures_nothing(step.match, names)]
+    empty = [step for step in whole if captures_nothing(step.match, names)]
     if may_be_empty and len(empty) < len(whole):
         empty = [step for step in empty if stops_short(step.match, names)]
     if not empty:
         return ""
     return f"the group `{names[0]}` of {label} captures nothing where {_quote(empty[0].line)}; correct the pattern"
+
+
+def _all_capture_something(steps: list[Printed], name: str) -> bool:
+    number = steps[0].match.re.groupindex[name] if steps else 0
+    texts = {step.match[number] for step in steps}
+    return None not in texts and all(map(str.strip, texts, repeat(PADDING)))
 
 
 def stops_short(match: re.Match[str], names: list[str]) -> bool:

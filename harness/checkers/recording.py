@@ -15,6 +15,7 @@ from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.latencies import due_latencies_ns
 from harness.checkers.linearizability.history import freeze, show_value
+from harness.host.run_cache import latest_for_run
 from harness.record.log_lines import LogLine
 from harness.record.results import Coverage, Violation
 from harness.record.rows import FaultEvent, client_name, joint_evidence, with_final_restart
@@ -235,31 +236,41 @@ class Recording:
         for row in with_final_restart(self._case.faults):
             if row.edge != "note":
                 rows.setdefault((row.fault, row.kind), []).append(row)
-        zero_ns = self._case.started_ns
+        inputs = (self._case.plan.faults, self.nodes, self._case.started_ns)
+        ended: dict[tuple[int, str], tuple[list[FaultEvent], InjectedFault | None]]
+        ended = latest_for_run(InjectedFault, inputs, dict)  # later looks at the run need not read these again
         faults = []
-        for begin, *later in rows.values():
-            evidence = joint_evidence([begin, *later])
-            if begin.edge != "begin" or (later and not took_effect(begin.kind, begin.targets, evidence)):
-                continue
-            if begin.kind == "duplicate" and self._discards_duplicates:
-                continue
-            end_ns = later[-1].time_ns if later else self._case.ended_ns
-            fault = InjectedFault(
-                kind=begin.kind,
-                nodes=begin.targets,
-                start_ns=begin.time_ns - zero_ns,
-                end_ns=end_ns - zero_ns,
-                index=begin.fault,
-                groups=self._sides(evidence.get("groups", ())),
-                everywhere=len(self.nodes) > 1 and set(begin.targets) >= set(self.nodes),
-                action=self._action_name(begin),
-                process=evidence.get("process", ""),
-                silences=self._silences(begin),
-                key=evidence.get(CALL, {}).get("key"),
-                wording=self._wording(begin),
-            )
-            faults.append(fault)
+        for key, edges in rows.items():
+            known_edges, fault = ended.get(key, ([], None))
+            if edges != known_edges:
+                fault = self._fault_of(*edges)
+                if len(edges) > 1:
+                    ended[key] = edges, fault
+            if fault and not (fault.kind == "duplicate" and self._discards_duplicates):
+                faults.append(fault)
         return faults
+
+    def _fault_of(self, begin: FaultEvent, *later: FaultEvent) -> InjectedFault | None:
+        """None if it took no effect."""
+        evidence = joint_evidence([begin, *later])
+        if begin.edge != "begin" or (later and not took_effect(begin.kind, begin.targets, evidence)):
+            return None
+        zero_ns = self._case.started_ns
+        end_ns = later[-1].time_ns if later else self._case.ended_ns
+        return InjectedFault(
+            kind=begin.kind,
+            nodes=begin.targets,
+            start_ns=begin.time_ns - zero_ns,
+            end_ns=end_ns - zero_ns,
+            index=begin.fault,
+            groups=self._sides(evidence.get("groups", ())),
+            everywhere=len(self.nodes) > 1 and set(begin.targets) >= set(self.nodes),
+            action=self._action_name(begin),
+            process=evidence.get("process", ""),
+            silences=self._silences(begin),
+            key=evidence.get(CALL, {}).get("key"),
+            wording=self._wording(begin),
+        )
 
     @cached_property
     def _discards_duplicates(self) -> bool:
@@ -290,6 +301,8 @@ class Recording:
 
         Unlisted nodes form a side, and bridge nodes are dropped.
         """
+        if not groups:
+            return ()
         members = Counter(node for group in groups for node in group)
         sides = [tuple(node for node in group if members[node] == 1) for group in groups]
         sides.append(tuple(node for node in self.nodes if members and node not in members))

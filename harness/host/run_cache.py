@@ -30,14 +30,35 @@ def cached_for_run[Result](key: Hashable, compute: Callable[[], Result]) -> Resu
     return result
 
 
+def latest_for_run[Result](key: Hashable, inputs: object, compute: Callable[[], Result]) -> Result:
+    """The last result for this key, if its inputs were equal. They must be all that it depends on, and never change."""
+    latest: list[tuple[object, Result]] = cached_for_run((latest_for_run, key), list)
+    if not latest or latest[0][0] != inputs:
+        latest[:] = [(inputs, compute())]
+    return latest[0][1]
+
+
+def folded_for_run[Item, Result](
+    key: Hashable, extended: Callable[[Result, list[Item]], Result], empty: Result, items: list[Item]
+) -> Result:
+    """The result for a list that grows. If it begins with the last list of this key, only the rest is processed.
+
+    ``extended`` must leave its arguments unchanged, and the caller the result, because earlier callers may still use it.
+    """
+    results = _RESULTS.get()
+    if results is None:
+        return extended(empty, items)
+    latest: tuple[list[Item], Result] = results.get((folded_for_run, key), ([], empty))
+    known, result = latest
+    if items[: len(known)] != known:
+        known, result = [], empty
+    if len(items) > len(known):
+        result = extended(result, items[len(known) :])
+    results[folded_for_run, key] = items.copy(), result
+    return result
+
+
 def mapped_for_run[Item, Result](key: Hashable, convert: Callable[[Item], Result], items: list[Item]) -> list[Result]:
-    """Convert each item of a list that grows. If it begins with the last list of this key, only the rest is converted."""
-    known_items: list[Item] = cached_for_run((mapped_for_run, "items", key), list)
-    results: list[Result] = cached_for_run((mapped_for_run, "results", key), list)
-    if items[: len(known_items)] != known_items:
-        known_items.clear()
-        results.clear()
-    new_items = items[len(known_items) :]
-    results += list(map(convert, new_items))
-    known_items += new_items
-    return results.copy()
+    """Like ``folded_for_run``, to convert each item."""
+    empty: list[Result] = []
+    return folded_for_run(key, lambda known, new: [*known, *map(convert, new)], empty, items).copy()

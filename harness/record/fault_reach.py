@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import permutations, product
 from typing import Any, Literal, NamedTuple
 
+from harness.host.run_cache import latest_for_run
 from harness.record.periods import Period
 from harness.record.rows import AgentEvent, FaultEvent, joint_evidence, with_final_restart
 from harness.system_kind import kind_for
@@ -75,17 +76,18 @@ def obstacles(
     plan: Plan, names: Sequence[str], rows: Sequence[FaultEvent], events: Sequence[NodeEvent], end_ns: int
 ) -> Iterator[tuple[Period, Obstacle]]:
     """``events`` must be in the order of time."""
-    faults = list(_injected(plan, rows, end_ns))
+    faults = _injected(plan, rows, end_ns)
     takedowns: dict[str, list[Period]] = {}
     for fault in faults:
         if KINDS[fault.kind].leaves == "down" and "process" not in fault.evidence:
             for node in fault.targets:
                 takedowns.setdefault(node, []).append((fault.begin_ns, fault.end_ns))
     exits = exits_ns(rows, events)
+    leaves_node_up = kind_for(plan).leaves_node_up
     for fault in faults:
         for link in _cut_links(fault, plan, names):
             yield (fault.begin_ns, fault.end_ns), Obstacle("cut", *link)
-        if kind_for(plan).leaves_node_up(fault.evidence):
+        if leaves_node_up(fault.evidence):
             continue
         for node in fault.targets:
             yield from _on_node(fault, node, takedowns.get(node, []), exits.get(node, []), end_ns)
@@ -104,7 +106,13 @@ def slowdowns(plan: Plan, rows: Sequence[FaultEvent], end_ns: int) -> Iterator[t
             yield from ((period, Obstacle("slow link", *link)) for link in _shaped_links(fault, plan, names))
 
 
-def _injected(plan: Plan, rows: Sequence[FaultEvent], end_ns: int) -> Iterator[_Injected]:
+def _injected(plan: Plan, rows: Sequence[FaultEvent], end_ns: int) -> list[_Injected]:
+    return latest_for_run(
+        _Injected, (plan.faults, list(rows), end_ns), lambda: list(_find_injected(plan, rows, end_ns))
+    )
+
+
+def _find_injected(plan: Plan, rows: Sequence[FaultEvent], end_ns: int) -> Iterator[_Injected]:
     edges: dict[tuple[int, str], list[FaultEvent]] = {}
     for row in with_final_restart(rows):
         if row.edge != "note" and row.kind in KINDS:

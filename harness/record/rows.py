@@ -473,8 +473,10 @@ def with_final_restart(rows: Sequence[FaultEvent]) -> list[FaultEvent]:
     Its end is recorded only after the final reads, because that row holds their outcome.
     """
     restart_ns = next((row.time_ns for row in rows if row.kind == "last_questions"), None)
+    if restart_ns is None:
+        return list(rows)
     corrected = []
     for row in rows:
-        is_late = restart_ns is not None and not row.is_planned and row.edge == "end" and "read_back" in row.evidence
+        is_late = not row.is_planned and row.edge == "end" and "read_back" in row.evidence
         corrected.append(msgspec.structs.replace(row, time_ns=restart_ns) if is_late else row)
     return corrected

@@ -2,6 +2,7 @@
 
 import re
 from functools import lru_cache
+from operator import itemgetter
 
 import msgspec
 
@@ -25,15 +26,15 @@ class StepReader:
         self.pattern = pattern
         self._groups = [groups_of(pattern, field) for field in FIELDS]
         self._has_single_groups = all(len(names) <= 1 for names in self._groups)
-        self._first_groups = [pattern.groupindex[names[0]] if names else 0 for names in self._groups]
+        self._in_order = itemgetter(*[pattern.groupindex[names[0]] if names else 0 for names in self._groups])
 
     def fields(self, match: re.Match[str]) -> StepFields:
         line = match.string
         if self._has_single_groups and line.isascii() and "\\" not in line:  # nothing needs to be joined or escaped
-            texts = [(match[group] or "").strip(PADDING) if group else "" for group in self._first_groups]
-            fields = StepFields(*texts)
-            if not fields.instance or is_plain_number(fields.instance):
-                return fields
+            agent, instance, ballot, value = self._in_order(("", *match.groups("")))
+            instance = instance.strip(PADDING)
+            if not instance or is_plain_number(instance):
+                return StepFields(agent.strip(PADDING), instance, ballot.strip(PADDING), value.strip(PADDING))
         agent, instance, ballot, value = self._groups
         return StepFields(
             captured(match, agent), captured_numbers(match, instance), captured(match, ballot), captured(match, value)

@@ -151,7 +151,8 @@ class _Reader:
         for name in names_in(f"{self._directory}/logs"):
             if not name.startswith("clients-") or not name.endswith(".log"):
                 continue
-            for text in (self._directory / "logs" / name).read_bytes().splitlines():
+            logged = (self._directory / "logs" / name).read_bytes()
+            for text in logged.splitlines() if KEY.encode() in logged else ():
                 if assertion := _parse_logged(text):
                     yield _Event(assertion, name.removesuffix(".log"))
 

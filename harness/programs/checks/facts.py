@@ -64,7 +64,7 @@ class Downtime(NamedTuple):
 
 
 def notes(case: Case, kind: str) -> list[FaultEvent]:
-    return [row for row in case.faults if row.kind == kind and not row.is_planned]
+    return case.notes(kind)
 
 
 def note(case: Case, kind: str) -> dict[str, Any]:
@@ -120,7 +120,7 @@ def tested_logs(case: Case) -> list[LogFile]:
 
 
 def final_fault(case: Case) -> FinalFault | None:
-    rows = [row for row in case.faults if not row.is_planned and row.kind in FINAL_FAULTS]
+    rows = [row for row in case.faults if row.edge != "note" and not row.is_planned and row.kind in FINAL_FAULTS]
     begins = [row for row in rows if row.edge == "begin"]
     ends = [row for row in rows if row.edge == "end"]
     return FinalFault(begins[0], ends[-1]) if begins and ends else None
@@ -166,7 +166,7 @@ def unreadable_answers(case: Case) -> list[str]:
 
 def hits(row: FaultEvent, name: str) -> bool:
     """Whether the row targets ``name``, which is a node or one of its processes."""
-    return any(target in (name, node_of(name)) or name == node_of(target) for target in row.targets)
+    return name in row.targets or node_of(name) in row.targets or name in map(node_of, row.targets)
 
 
 def node_of(name: str) -> str:
@@ -209,7 +209,7 @@ def restarts(case: Case, name: str) -> list[Downtime]:
     down_since_ns: dict[int, int] = {}  # by fault index
     exited_ns: int | None = None
     for row in case.faults:
-        if not hits(row, name):
+        if not row.targets or not hits(row, name):
             continue
         takes_down = row.kind in KINDS and KINDS[row.kind].leaves == "down"
         if takes_down and row.edge == "begin":

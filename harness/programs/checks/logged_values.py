@@ -1,14 +1,13 @@
 """Reads what a system's log patterns capture, for the check ``agreement`` and for the report's grid."""
 
 import re
-from collections.abc import Iterable
 from operator import attrgetter
 
 import msgspec
 
 from harness.checkers.agreement import LearnedValues
 from harness.checkers.printed_steps import is_confirmed, must_differ
-from harness.host.run_cache import mapped_for_run
+from harness.host.run_cache import folded_for_run, mapped_for_run
 from harness.record.log_lines import LogLine, Logs, Printed
 from harness.record.printed_text import captured, captured_numbers
 from harness.systems.loading.declared import groups
@@ -80,9 +79,13 @@ def has_agent(pattern: str) -> bool:
     return AGENT in re.compile(pattern).groupindex
 
 
-def logged_values(matches: Iterable[Claim]) -> LoggedValues:
+def logged_values(matches: list[Claim]) -> LoggedValues:
     """A line without a value claims the key for whoever has printed it."""
-    learned: LoggedValues = LearnedValues()
+    return folded_for_run((logged_values, *matches[:1]), _with_claims, LearnedValues(), matches)
+
+
+def _with_claims(earlier: LoggedValues, matches: list[Claim]) -> LoggedValues:
+    learned = earlier.copy()
     for claim in matches:
         learner = claim.learner
         learned.add(learner, claim.key, learner if claim.value is None else claim.value, claim.line)

@@ -100,7 +100,7 @@ class AbsentAgents:
                 row.evidence.get(HIT, {}).get(node, {}).get("children", 0),
             )
             for row in self._case.faults
-            if row.edge == "begin"
+            if row.edge == "begin" and (HIT in row.evidence or AGENTS in row.evidence)
             for node in row.targets
             for child in hit_children(row, node)
         ]

@@ -1,5 +1,6 @@
 """When the agents of a ``Consensus`` system have crashed, and which of them have ended by themselves."""
 
+from collections import defaultdict
 from collections.abc import Sequence
 from weakref import WeakKeyDictionary
 
@@ -12,7 +13,7 @@ from nemesis.faults import Trait, has_trait
 from nemesis.targets.agents import AGENTS
 from nemesis.targets.child_processes import HIT
 
-_ENDS: WeakKeyDictionary[Case, list[FaultEvent]] = WeakKeyDictionary()
+_ENDS: WeakKeyDictionary[Case, dict[str, list[FaultEvent]]] = WeakKeyDictionary()
 ALIVE_NOTE = "alive"
 """After the final heal: each node that is up -> the ids of the processes that its program has forked."""
 
@@ -51,8 +52,12 @@ def crash_times(case: Case, node: str, lines: Sequence[LogLine]) -> list[int]:
 
 def _ends(case: Case, node: str) -> list[FaultEvent]:
     if case not in _ENDS:
-        _ENDS[case] = list(filter(_is_end, case.faults))
-    return [row for row in _ENDS[case] if node in map(node_of, row.targets)]
+        by_node = defaultdict(list)
+        for row in filter(_is_end, case.faults):
+            for name in set(map(node_of, row.targets)):
+                by_node[name].append(row)
+        _ENDS[case] = by_node
+    return _ENDS[case].get(node, [])
 
 
 def _is_end(row: FaultEvent) -> bool:

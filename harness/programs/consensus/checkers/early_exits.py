@@ -5,6 +5,7 @@ While the harness has values to submit, every agent is needed. A program with a 
 acceptor may not leave the others to go on without it. Times count from the start of the load.
 """
 
+from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterator
 from operator import attrgetter
@@ -105,7 +106,7 @@ def _of_children(case: Case) -> Iterator[_AgentExit]:
     for child in children:
         if _ends_with_program(case, child) or fatal_error(case, child):
             continue
-        own = {name: [step for step in steps if child.has_printed(step.line)] for name, steps in all_steps.items()}
+        own = {name: _printed_by(child, steps) for name, steps in all_steps.items()}
         agents = {step.agent for name in ("learned", *_VOTES) for step in own[name]}
         is_lasting = _was_there_for_first_value(case, child)
         is_replaced = any(other.source == child.source and other.began_ns > child.ended_ns for other in children)
@@ -113,6 +114,10 @@ def _of_children(case: Case) -> Iterator[_AgentExit]:
             yield _AgentExit(child.exit(case), min(agents), _only_votes(own), is_lasting)
         elif is_lasting and child.has_received and not is_replaced:
             yield _AgentExit(child.exit(case), f"a process of {child.source}", only_votes=False, is_certain=False)
+
+
+def _printed_by(child: ChildExit, steps: list[Step]) -> list[Step]:
+    return [step for step in steps if step.line.pid == child.pid and child.has_printed(step.line)]
 
 
 def _of_threads(case: Case) -> Iterator[Excuse]:
@@ -140,12 +145,13 @@ def _silenced_agents(case: Case) -> Iterator[tuple[str, list[Step]]]:
     by_agent: dict[tuple[str, int], list[Step]] = defaultdict(list)
     for step in sorted((step for name in ("learned", *_VOTES) for step in steps[name]), key=attrgetter("time_ns")):
         by_agent[step.agent, step.line.incarnation].append(step)
+    votes = steps["accepted"]
     for (agent, incarnation), own in by_agent.items():
-        last = own[-1]
-        beside = (step for step in steps["accepted"] if step.line.source == last.line.source)
-        later = (step for step in beside if step.line.incarnation == incarnation and step.time_ns > last.time_ns)
-        missed = {step.instance for step in later} - {step.instance for step in own}
-        if len(missed) >= _MISSED_STEPS and any(step in steps["accepted"] for step in own[-2:]):
+        last = own[-1].line
+        later = votes[bisect_right(votes, last.time_ns, key=attrgetter("time_ns")) :]
+        beside = (step for step in later if step.line.incarnation == incarnation and step.line.source == last.source)
+        missed = {step.instance for step in beside} - {step.instance for step in own}
+        if len(missed) >= _MISSED_STEPS and any(step in votes for step in own[-2:]):
             yield agent, own
 
 

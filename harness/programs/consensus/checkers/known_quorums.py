@@ -22,7 +22,7 @@ def first_change_of_model_ns(case: Case) -> int | None:
 
 
 def has_harmed_disk(case: Case) -> bool:
-    return any(_harms_disk(case, row.kind) for row in _begun(case))
+    return record_of(case).declared.has_clients and any(_harms_disk(case, row.kind) for row in _begun(case))
 
 
 def last_removed_ns(case: Case, node: str) -> int:

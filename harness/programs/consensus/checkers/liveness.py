@@ -15,10 +15,12 @@ Rules
 """
 
 import json
+from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 from itertools import islice, pairwise
+from operator import attrgetter
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -39,6 +41,7 @@ from harness.programs.consensus.checkers.crashed_agents import (
     crash_times,
     finish_times,
     finished_nodes,
+    killed_children,
 )
 from harness.programs.consensus.checkers.instance_gaps import Gaps
 from harness.programs.consensus.checkers.known_quorums import REMOVED_NOTE, has_harmed_disk, last_removed_ns
@@ -224,17 +227,21 @@ class Liveness:
             return Demand((check,), why=f"{why}, or {self.how_to_waive(check)}")
         if not self.record.decisions and not self._case.plan.faults:
             return Demand((check,), why="no line matched `learned`")
-        if why := self._too_few_nodes(self._run.faults):
-            return beyond_model(why, check)
+        if self._too_few_in_the_end:
+            return beyond_model(self._too_few_in_the_end, check)
         if self.record.learners and not self.expected_learners and not self._may_have_learner():
             return beyond_model(
                 "all learners were killed or removed" if self._removed else "all learners were killed", check
             )
         return None if self._alive else Demand((check,), why="no node was running after the faults")
 
+    @cached_property
+    def _too_few_in_the_end(self) -> str:
+        return self._too_few_nodes(self._run.faults)
+
     def _killed_for_good(self, faults: Sequence[InjectedFault]) -> set[str]:
-        crashed = {node for fault in faults if has_trait(fault.kind, Trait.RESTARTS) for node in fault.nodes}
-        return crashed - self._alive.keys() - self._finished
+        down = [(node, fault) for fault in faults for node in fault.nodes if node not in self._alive]
+        return {node for node, fault in down if has_trait(fault.kind, Trait.RESTARTS)} - self._finished
 
     def _too_few_nodes(self, faults: Sequence[InjectedFault]) -> str:
         """Why these faults have left too few nodes for progress."""
@@ -249,6 +256,8 @@ class Liveness:
 
     def _lost(self, faults: Sequence[InjectedFault]) -> list[Hit]:
         """The forked agents that these faults have killed for good, on nodes that go on."""
+        if not self.agents.lost:
+            return []
         indexes = {fault.index for fault in faults}
         dead_nodes = self._killed_for_good(faults)
         return [kill for kill in self.agents.lost if kill.fault in indexes and kill.node not in dead_nodes]
@@ -295,7 +304,9 @@ class Liveness:
         expected = {}
         gone = self._gone(steps, self.agents.lost)
         for agent, node in agents.items():
-            own = [step for step in steps if step.agent == agent]
+            # Its lines matter only to tell it from the other forked processes of its node.
+            may_be_hit = self.agents.kills or killed_children(self._case, node)
+            own = [step for step in steps if step.agent == agent] if may_be_hit else []
             if (node in self._alive or node in self._finished) and agent not in gone:
                 crashes_ns = set(crash_times(self._case, node, [step.line for step in own]))
                 crashes_ns.update(kill.time_ns for kill in self.agents.kills_of(own, self.agents.kills))
@@ -338,7 +349,7 @@ class Liveness:
     def _new_decisions(self) -> list[Step]:
         """Of values submitted after the faults. If submissions are unknown, of instances first learned after them."""
         record = self.record
-        late = [step for step in record.decisions if step.time_ns > self._healed_ns]
+        late = record.decisions[bisect_right(record.decisions, self._healed_ns, key=attrgetter("time_ns")) :]
         if self._knows_submissions:
             values = {request.value for request in self.late_requests}
             return [step for step in late if not values.isdisjoint(record.items_of(step.value))]
@@ -591,6 +602,8 @@ class Liveness:
 
     def due_receipts(self) -> list[Step]:
         steps = self.record.steps("received")
+        if not steps:
+            return []
         living = self._not_killed({step.agent: step.line.node for step in steps}, steps)
         due = (step for step in steps if step.agent in living and step.time_ns <= self._recovered_ns)
         return [step for step in due if all(crash_ns < step.time_ns for crash_ns in living[step.agent])]
@@ -598,10 +611,10 @@ class Liveness:
     def _lost_requests(self) -> Iterator[Debt]:
         """A receipt is split into values as a decision is. One without a value, such as a read, need not be learned."""
         record = self.record
-        learned_ns = {item: step.time_ns for step in record.decisions[::-1] for item in record.items_of(step.value)}
         due = [replace(step, value=item) for step in self.due_receipts() for item in record.items_of(step.value)]
-        if record.declared.has_clients and not record.requests:  # the log does not show the values
+        if not due or (record.declared.has_clients and not record.requests):  # the log may not show the values
             return
+        learned_ns = {item: step.time_ns for step in record.decisions[::-1] for item in record.items_of(step.value)}
         for violation in missing_decisions.lost_requests(self._run, due, learned_ns, "progress/lost-request"):
             yield Debt(violation, max(self._healed_ns, *(learned_ns.get(step.value, step.time_ns) for step in due)))
 

@@ -12,7 +12,7 @@ from pathlib import Path
 from weakref import WeakKeyDictionary
 
 import msgspec
-from msgspec.structs import replace
+from msgspec.structs import force_setattr, replace
 
 from harness.checkers.agreement import LearnedValues
 from harness.checkers.calls import Call
@@ -24,7 +24,7 @@ from harness.checkers.printed_steps import (
     printed_steps,
     whole_at_clean_exit,
 )
-from harness.host.run_cache import cached_for_run, mapped_for_run
+from harness.host.run_cache import cached_for_run, folded_for_run, mapped_for_run
 from harness.programs.checks.facts import note
 from harness.programs.consensus.checkers.client_values import first_uses, must_be_stored, values_in
 from harness.programs.consensus.checkers.step_order.activity_timelines import ROUNDING_NS
@@ -41,7 +41,8 @@ REDIRECTED_NOTE = "redirected_output"
 ONLY_INSTANCE = "1"
 MAX_SHOWN_CHARACTERS = 80
 _NOUNS = {"learned": "learner", "promised": "acceptor", "accepted": "acceptor"}
-_AUTHOR = attrgetter("line.node", "line.process", "fields.agent")
+_Author = tuple[str, str, str]
+"""A node, its process, and the name of the agent that it has printed."""
 
 
 class Step(msgspec.Struct, frozen=True, gc=False, cache_hash=True):
@@ -54,10 +55,11 @@ class Step(msgspec.Struct, frozen=True, gc=False, cache_hash=True):
     value: str
     open_field: str = ""
     """In a line that may have been cut short: the field that may be incomplete."""
+    time_ns: int = 0
+    """Always that of the line. It is read too often to be a property."""
 
-    @property
-    def time_ns(self) -> int:
-        return self.line.time_ns
+    def __post_init__(self) -> None:
+        force_setattr(self, "time_ns", self.line.time_ns)
 
 
 class Request(msgspec.Struct, frozen=True, gc=False):
@@ -125,15 +127,16 @@ class ConsensusRecord:
     def steps(self, pattern_name: str) -> list[Step]:
         """Without those that a cut line leaves uncertain."""
         if pattern_name not in self._certain_steps:
-            self._certain_steps[pattern_name] = [
-                step
-                for step in self._with_cut_steps(pattern_name)
-                if not step.open_field or self._is_certain(pattern_name, step)
-            ]
+            steps = self._with_cut_steps(pattern_name)
+            if self.logs.has_cut_lines:
+                steps = [step for step in steps if not step.open_field or self._is_certain(pattern_name, step)]
+            self._certain_steps[pattern_name] = steps
         return self._certain_steps[pattern_name].copy()
 
     @cached_property
     def uncertain_steps(self) -> list[Step]:
+        if not self.logs.has_cut_lines:
+            return []
         steps = ((name, step) for name in PATTERNS for step in self._with_cut_steps(name))
         return [step for name, step in steps if step.open_field and not self._is_certain(name, step)]
 
@@ -146,7 +149,7 @@ class ConsensusRecord:
 
     def _parsed(self, pattern_name: str) -> list[Step]:
         printed = self.printed(pattern_name)
-        examples = dict(zip(map(_AUTHOR, printed), printed, strict=True))
+        examples: dict[_Author, Printed] = folded_for_run((_with_authors, pattern_name), _with_authors, {}, printed)
         sources = {author: one.line.source for author, one in examples.items()}
         agents = {(source, process, agent) for (_, process, agent), source in sources.items()}
         names = self._names_of(agents, _NOUNS.get(pattern_name, "agent"))
@@ -211,7 +214,7 @@ class ConsensusRecord:
 
     @cached_property
     def values(self) -> LearnedValues[str, Step]:
-        return values_of(self.decisions)
+        return folded_for_run(values_of, _with_decisions, LearnedValues(), self.decisions)
 
     @cached_property
     def learners(self) -> dict[str, str]:
@@ -283,12 +286,9 @@ class ConsensusRecord:
         """In the order of time. If a value is submitted twice, each request needs an instance of its own."""
         learned_ns: dict[str, list[int]] = defaultdict(list)
         """The latest first."""
-        firsts: dict[tuple[str, str], Step] = {}
-        for step in self.decisions:
-            firsts.setdefault((step.instance, step.value), step)
-        for step in reversed(firsts.values()):
+        for step in reversed(self._first_decisions()):
             for item in self.items_of(step.value):
-                learned_ns[item].append(step.line.time_ns)
+                learned_ns[item].append(step.time_ns)
         requests = []
         for request in self._submissions():
             times_ns = learned_ns.get(request.value)
@@ -297,6 +297,15 @@ class ConsensusRecord:
             requests.append(replace(request, learned_ns=times_ns.pop()) if times_ns else request)
         is_hidden = self.declared.has_clients and all(request.learned_ns is None for request in requests)
         return [] if is_hidden else requests
+
+    def _first_decisions(self) -> list[Step]:
+        """The first line of each value in each instance."""
+        if not self.values.conflicts and self.values.count == len(self.decisions):
+            return [first.evidence for first in self.values.first.values()]
+        firsts: dict[tuple[str, str], Step] = {}
+        for step in self.decisions:
+            firsts.setdefault((step.instance, step.value), step)
+        return list(firsts.values())
 
     @property
     def knows_submissions(self) -> bool:
@@ -312,7 +321,11 @@ class ConsensusRecord:
             return [Request(step.value, step.time_ns) for step in self.steps("submitted")]
         path = self._directory / SUBMISSIONS
         rows = read_growing_rows(path, Operation)[0] if path.exists() else []
-        requests: dict[int, Request] = {}
+        by_seq: dict[int, Request] = folded_for_run((Request, self._started_ns), self._with_rows, {}, rows)
+        return sorted(by_seq.values(), key=attrgetter("time_ns"))
+
+    def _with_rows(self, by_seq: dict[int, Request], rows: list[Operation]) -> dict[int, Request]:
+        requests = by_seq.copy()
         for row in rows:
             if row.type == "invoke":
                 request = Request(row.value, row.time_ns - self._started_ns, row.node)
@@ -322,7 +335,7 @@ class ConsensusRecord:
                 requests[row.seq] = request
             else:
                 requests[row.seq] = replace(requests[row.seq], error=row.error or "", is_refused=row.type == "fail")
-        return sorted(requests.values(), key=attrgetter("time_ns"))
+        return requests
 
 
 _RECORDS: WeakKeyDictionary[Case, ConsensusRecord] = WeakKeyDictionary()
@@ -342,6 +355,10 @@ def record_of(case: Case) -> ConsensusRecord:
     return _RECORDS[case]
 
 
+def _with_authors(examples: dict[_Author, Printed], printed: list[Printed]) -> dict[_Author, Printed]:
+    return examples | {(one.line.node, one.line.process, one.fields.agent): one for one in printed}
+
+
 def _request_of(value: str, call: Call, started_ns: int) -> Request:
     acknowledged_ns = call.ret_ns - started_ns if call.ret_ns and must_be_stored(call) else None
     sent_ns = call.call_ns - started_ns
@@ -349,7 +366,11 @@ def _request_of(value: str, call: Call, started_ns: int) -> Request:
 
 
 def values_of(decisions: list[Step]) -> LearnedValues[str, Step]:
-    values: LearnedValues[str, Step] = LearnedValues()
+    return _with_decisions(LearnedValues(), decisions)
+
+
+def _with_decisions(earlier: LearnedValues[str, Step], decisions: list[Step]) -> LearnedValues[str, Step]:
+    values = earlier.copy()
     for step in decisions:
         if step.instance:
             values.add(step.agent, step.instance, step.value, step)

@@ -25,8 +25,9 @@ def silent_agents(case: Case, running: Collection[str], healed_ns: int) -> Itera
 
 def _silent_acceptors(record: ConsensusRecord, restarted: dict[str, int]) -> Iterator[str]:
     votes = record.steps("accepted")
-    acceptors = record.agents_like(votes)
-    active = {vote.agent for vote in votes if vote.time_ns > restarted.get(vote.line.node, -1)}
+    last_votes = list({vote.agent: vote for vote in votes}.values())
+    acceptors = record.agents_like(last_votes)
+    active = {vote.agent for vote in last_votes if vote.time_ns > restarted.get(vote.line.node, -1)}
     silent = [acceptor for acceptor, node in acceptors.items() if node in restarted and acceptor not in active]
     if silent and _were_all_asked(votes, set(acceptors)):
         yield f"{joined(silent)} cast no vote after a restart, although every acceptor had voted on most proposals"
@@ -55,12 +56,14 @@ def _silent_proposers(case: Case, restarted: Collection[str], healed_ns: int) ->
         return
     names = list(record.declared.roles)
     takers = {names.index(node): node for node in record.declared.takers}
-    first_fault_ns = min((fault.start_ns for fault in Recording(case).faults), default=0)
-    early = [request for request in record.requests if request.time_ns < first_fault_ns]
     late = [request for request in record.requests if request.time_ns > healed_ns]
     answering = _served_at(late) | _refused_at(late)
     silent = [node for number, node in takers.items() if node in restarted and number not in answering]
-    if silent and _served_at(early) >= takers.keys():
+    if not silent:
+        return
+    first_fault_ns = min((fault.start_ns for fault in Recording(case).faults), default=0)
+    early = [request for request in record.requests if request.time_ns < first_fault_ns]
+    if _served_at(early) >= takers.keys():
         yield f"no value that {joined(silent)} got after a restart was learned, although every node had served before"
 
 

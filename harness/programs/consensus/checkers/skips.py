@@ -41,10 +41,12 @@ def _skips(record: ConsensusRecord) -> Iterator[Skip]:
     for step in record.decisions:
         expected = next_positions[step.agent]
         position = positions.get(step.instance, -1)
-        passed = instances[expected : max(expected, position)]
-        if sum(instance not in values.known[step.agent] for instance in passed) >= LEAST_SKIPPED:
+        if position < expected:
+            continue
+        passed = instances[expected:position]
+        if passed and sum(instance not in values.known[step.agent] for instance in passed) >= LEAST_SKIPPED:
             yield Skip(step, learned_ns[expected], bisect_right(learned_ns, step.time_ns) - expected)
-        next_positions[step.agent] = max(expected, position + 1)
+        next_positions[step.agent] = position + 1
 
 
 def _length_of(lag: int) -> int:

@@ -25,8 +25,8 @@ class Submissions:
         self._offered_ns: dict[str, float] = {}
         for request in record.requests if record.declared.has_load else ():
             if record.has_workload or not request.is_refused:
-                offers_ns = [request.time_ns, *(time_ns for time_ns, _ in request.refusals)]
-                self._offered_ns.setdefault(request.value, min(offers_ns) - ROUNDING_NS)
+                first_offer_ns, _ = min([(request.time_ns, request.node), *request.refusals])
+                self._offered_ns.setdefault(request.value, first_offer_ns - ROUNDING_NS)
 
     @cached_property
     def _uncertainty(self) -> Uncertainty:

@@ -55,7 +55,9 @@ def check(case: Case) -> CheckResult:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, no_match(record, "submitted"), about=ABOUT)
     if record.declared.has_clients and not record.requests:
         return _without_values(record)
-    learned = [(item, step) for step in _recorded_decisions(case) for item in _claimed(record, step.value)]
+    decisions = _recorded_decisions(case)
+    claimed = {value: _claimed(record, value) for value in {step.value for step in decisions}}
+    learned = [(item, step) for step in decisions for item in claimed[step.value]]
     submissions = Submissions(case)
     early = [(item, step) for item, step in learned if not submissions.is_recorded_before(item, step)]
     invented = [(item, step) for item, step in early if not submissions.why_may_precede(item, step)]

@@ -27,6 +27,7 @@ def judged(*later: Call, faults: tuple[Fault, ...] = ()) -> CheckResult:
     case: Any = SimpleNamespace(
         calls=[first, *later],
         faults=cut,
+        notes=lambda kind: [row for row in cut if row.kind == kind and not row.is_planned],
         healed_ns=900,
         problems=defaultdict(list),
         roster=names,

@@ -76,6 +76,7 @@ def check(faults: list[FaultEvent]):
     case: Any = SimpleNamespace(
         calls=[call],
         faults=faults,
+        notes=lambda kind: [row for row in faults if row.kind == kind and not row.is_planned],
         logs=SimpleNamespace(files=[], between=lambda *_: [], last=lambda *_: []),
         started_ns=0,
         healed_ns=900,
