@@ -53,6 +53,7 @@ def launch_runs(requests: socket.socket, library_path: list[str]) -> None:
         _, fds, _, _ = socket.recv_fds(requests, bufsize=1, maxfds=4)
         if not fds:
             os._exit(0)
+        python.importer.forget_files()
         if os.fork() == 0:
             requests.close()
             python.importer.on_provided = CODE.on_copied = partial(_hint, hints_writer)
@@ -99,7 +100,6 @@ def _serve(python: Python, clients: Clients, connection: Connection, heartbeats:
     socket.send_fds(channel, [b"!"], [pidfd_open(os.getpid())])
     setup: Setup = connection.recv()
     os.chdir(setup.working_directory)
-    python.importer.forget_files()
     _restore(setup.restoration)
     simulation = InProcessSimulation(setup, python, clients)
     simulation.stops.ask_harness = partial(ask_harness, connection)

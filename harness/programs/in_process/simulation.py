@@ -170,6 +170,10 @@ class InProcessSimulation(Simulation):
         outputs = (process.files.get(_STDOUT) for process in processes_of(self.nodes[node]))
         return ["python"] if any(output is not None and not isinstance(output, Output) for output in outputs) else []
 
+    def node_calls(self) -> int:
+        """Those of threads that have ended count too."""
+        return sum(node.usage.calls for node in self.nodes)
+
     def services_used_by(self, node: str) -> set[str]:
         return set()
 

@@ -2,6 +2,8 @@
 
 A mistake in the simulation would look like a bug of the program. So only an OSError, or an exception that was marked
 with ``for_program``, gets through. Any other ends the run, and the tracer shows what really happens.
+
+The wrappers run for each call, so they call no other function unless something unusual has happened.
 """
 
 import os
@@ -13,6 +15,7 @@ from typing import Any, NoReturn
 
 from harness.errors import Disturbed
 from harness.programs.in_process.core.threads import cpu, end_run, is_backends_frame, leave
+from harness.programs.virtual.kernel.scheduler import CALL_NS
 from harness.programs.virtual.kernel.x86_64 import NUMBERS
 from harness.programs.virtual.messages import Unsupported
 
@@ -30,13 +33,21 @@ def system_call[**Parameters, Result](
             thread.syscall = number
             try:
                 result: Any = function(*arguments, **keywords)
+                logged = result if type(result) is int else 0
+                return result  # type: ignore[no-any-return]
             except BaseException as error:
                 _check(error, function)
-                thread.complete_call(number, _result_of(error))
-                thread.count_poll()
+                logged = _result_of(error)
                 raise
-            thread.complete_call(number, result if type(result) is int else 0)
-            return result  # type: ignore[no-any-return]
+            finally:
+                scheduler, machine = thread.scheduler, thread.machine
+                scheduler.now = now_ns = scheduler.now + CALL_NS
+                thread.rows.append((now_ns, machine.number, thread.tid, number, logged))
+                machine.usage.calls += 1
+                thread.steps_left = steps_left = thread.steps_left - 1
+                is_followed = machine.observer is not None or machine.interleaving is not None
+                if steps_left < 0 or logged < 0 or scheduler.events or thread.signalled or is_followed:
+                    thread.before_return(number, logged)
 
         return call
 
@@ -60,7 +71,7 @@ def query[**Parameters, Result](function: Callable[Parameters, Result]) -> Calla
 
 def _result_of(error: BaseException) -> int:
     number = getattr(error, "errno", None)
-    return -number if isinstance(number, int) else -1
+    return -number if isinstance(number, int) and number > 0 else -1
 
 
 def _is_in_call(frame: FrameType | None) -> bool:

@@ -36,8 +36,8 @@ def _hash_offset() -> int:
 _HASH_OFFSET = _hash_offset()
 
 
-def module_table() -> ctypes.c_void_p:
-    """The interpreter's pointer to ``sys.modules``. C code such as pickle uses it, and not the attribute."""
+def module_table() -> memoryview:
+    """Its only item is the interpreter's pointer to ``sys.modules``, which C code such as pickle uses."""
     field = _field(_api.PyInterpreterState_Get(), _INTERPRETER_BYTES, address_of(sys.modules))
     if field is None:
         raise RuntimeError("this build of Python keeps its table of modules elsewhere")
@@ -47,7 +47,7 @@ def module_table() -> ctypes.c_void_p:
     field.value = address_of(sys.modules)
     if not is_used:
         raise RuntimeError("this build of Python keeps its table of modules elsewhere")
-    return field
+    return memoryview(field).cast("B").cast("Q")
 
 
 class DefaultHash:

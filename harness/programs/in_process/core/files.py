@@ -92,7 +92,8 @@ class File(Description):
             if watch.waiters:
                 waiters = sorted(waiters + watch.waiters, key=_wait_number) if waiters else watch.waiters
         for thread in waiters:
-            thread.scheduler.wake(thread)
+            if thread.waits:
+                thread.scheduler.wake(thread)
 
     def wait(self, thread: Thread, deadline: int | None) -> None:
         """Wait for a change, or raise what Python's call would. As on Linux, the file stays open meanwhile."""
@@ -113,11 +114,6 @@ class File(Description):
         while (data := self.try_read(thread, size, 0)) is None:
             self.wait(thread, None)
         return data
-
-    def write_some(self, thread: Thread, data: bytes) -> int:
-        """A blocking descriptor takes everything."""
-        done = self.try_write(thread, data)
-        return done if done == len(data) else self.write_rest(thread, data, done, None)
 
     def write_rest(self, thread: Thread, data: bytes, done: int | None, deadline: int | None) -> int:
         """Go on after a ``try_write`` that has not taken everything."""

@@ -62,7 +62,7 @@ class Interpreter:
         if self._patches:
             for patch in self._patches.values():
                 patch.put(patch.value)
-        _TABLE.value = self._address
+        _TABLE[0] = self._address
         _SYS.update(self.sys)
         Active.interpreter = self
 

@@ -19,7 +19,7 @@ from harness.programs.in_process.core.free_descriptors import FreeDescriptors
 from harness.programs.in_process.core.interpreter import HOST, Active, Interpreter
 from harness.programs.virtual.kernel import tracee
 from harness.programs.virtual.kernel.machine import Machine
-from harness.programs.virtual.kernel.scheduler import CALL_NS, POLLING_STREAK, Scheduler
+from harness.programs.virtual.kernel.scheduler import POLLING_STREAK, Scheduler
 from harness.programs.virtual.messages import Unsupported
 from harness.record.activity import Act
 lazy from harness.programs.in_process.core.files import File
@@ -133,7 +133,9 @@ class GreenletScheduler(Scheduler):
         for thread in cpu.turns:
             starting = thread
             while starting:
-                starting = starting.begin_turn().switch()  # it returns any new thread that must start next
+                cpu.thread = starting
+                starting.interpreter.activate()
+                starting = starting.greenlet.switch()  # it returns any new thread that must start next
 
 
 class Process(tracee.Process):
@@ -200,8 +202,8 @@ class Process(tracee.Process):
 
 class Thread(tracee.Thread):
     __slots__ = (
-        "_busy_steps", "awaited", "greenlet", "has_waited", "interpreter", "locals", "name", "owed_delay_ns", "polls",
-        "rows", "scheduler", "steps_left", "taken_semaphore", "wait_number",
+        "_activity", "_busy_steps", "awaited", "greenlet", "has_waited", "interpreter", "locals", "name",
+        "owed_delay_ns", "own_link", "polls", "rows", "scheduler", "steps_left", "taken_semaphore", "wait_number",
     )  # fmt: skip
     process: Process
 
@@ -209,7 +211,10 @@ class Thread(tracee.Thread):
         super().__init__(tid, process)
         self.scheduler = process.machine.scheduler
         self.rows = process.supervisor.log.rows
+        self._activity: Any = self.scheduler.activity if process.machine.is_node else None
         self.interpreter = process.interpreter
+        self.own_link = process.machine.network.links.rules_on[process.machine.number, process.machine.number]
+        """The faults on the messages within its machine."""
         self.greenlet = greenlet(body, cpu.hub)
         self.name = "python"
         self.locals: list[Callable[[], dict[Thread, Any] | None]] = []
@@ -240,13 +245,6 @@ class Thread(tracee.Thread):
 
     # -- turns
 
-    def begin_turn(self) -> greenlet:
-        """The caller switches to the result, since a switch costs more with each frame on the stack."""
-        cpu.thread = self
-        if self.interpreter is not Active.interpreter:
-            self.interpreter.activate()
-        return self.greenlet
-
     def end_turn(self) -> None:
         """CPython keeps asyncio's loop and task with the real thread, so each greenlet takes its own away."""
         try:
@@ -262,7 +260,10 @@ class Thread(tracee.Thread):
             hooks = sys.get_asyncgen_hooks()
             asyncio._set_running_loop(None)
         if following is not None and following.greenlet:
-            following.begin_turn().switch()
+            cpu.thread = following
+            if following.interpreter is not Active.interpreter:
+                following.interpreter.activate()
+            following.greenlet.switch()
         else:  # a new greenlet would build on the stack of the one that starts it
             cpu.hub.switch(following)
         if asyncio and loop is not None:
@@ -312,26 +313,22 @@ class Thread(tracee.Thread):
 
     # -- calls
 
-    def complete_call(self, number: int, result: int) -> None:
-        """Log a system call, which takes virtual time, and let a trigger or another thread act before it returns."""
-        scheduler = self.scheduler
+    def before_return(self, number: int, result: int) -> None:
+        """A system call has been logged. Let a trigger, a signal or another thread act before the program goes on."""
         machine = self.machine
-        scheduler.now = now_ns = scheduler.now + CALL_NS
-        self.rows.append((now_ns, machine.number, self.tid, number, result))
-        machine.usage.calls += 1
-        self.calls += 1
-        if scheduler.events:
-            scheduler.suspended = self
+        if self.scheduler.events:
+            self.scheduler.suspended = self
             self.end_turn()
         if machine.observer is not None:
             machine.observer.call_returns(self, (), result)
         if machine.interleaving is not None:
             self.finish(machine.interleaving.at_call(self, number, 0, returns=True, result=result))
-        self.steps_left -= 1
         if self.steps_left < 0:
             self.preempt()
         if self.signalled:
             self.process.supervisor.run_handlers(self)
+        if result < 0:
+            self.count_poll()
 
     def preempt(self) -> None:
         machine = self.machine
@@ -361,10 +358,10 @@ class Thread(tracee.Thread):
     def note(self, act: Act) -> None:
         """The call has achieved something."""
         self.polls = 0
-        activity: Any = self.scheduler.activity
-        if activity is None:
-            return
-        if act is Act.RECEIVE:
-            activity.received(self)
-        else:
-            activity.add(self, act)
+        if self._activity is not None:
+            self._activity.add(self, act)
+
+    def note_received(self) -> None:
+        self.polls = 0
+        if self._activity is not None:
+            self._activity.received(self)

@@ -67,7 +67,7 @@ class Pipe:
         if flags & _PEEK:
             return bytes(self.data[:size])
         data = take(self.data, size)
-        thread.note(Act.RECEIVE)
+        thread.note_received()
         if self._writes:
             self._note_read(thread)
         writer = self.writer
@@ -88,7 +88,7 @@ class Pipe:
     def write(self, thread: Thread, data: bytes) -> int | None:
         if (lock := thread.taken_semaphore) is not None:
             lock.guarded_pipe = self
-        elif thread.machine.network.links.by_link:
+        elif thread.own_link.rules:
             self.hold_sender(thread, is_feeder=False)
         if self.reader is None:
             raise os_error(errno.EPIPE)
@@ -121,9 +121,8 @@ class Pipe:
 
     def hold_sender(self, thread: Thread, *, is_feeder: bool) -> None:
         """A feeder thread is late once for all the messages that it has found when it woke up."""
-        machine = thread.machine
-        rules = machine.network.links.rules_on[machine.number, machine.number]
-        if not rules.rules or not self._leads_elsewhere(thread):
+        rules = thread.own_link
+        if not self._leads_elsewhere(thread):
             return
         if thread.has_waited or not is_feeder:
             thread.delay(rules.lateness_ns(thread.scheduler.now, thread.process.pid, (self._reader_pid,)))

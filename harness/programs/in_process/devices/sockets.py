@@ -75,7 +75,7 @@ class Udp(_InMemory, UdpSocket):
             return self._reads
         if self.items[0] is None:
             raise os_error(self.take_error(thread, _ANY_FD))
-        thread.note(Act.RECEIVE)
+        thread.note_received()
         return self.next_datagram(thread, _ANY_FD, flags)
 
     def try_read(self, thread: Thread, size: int, flags: int) -> bytes | None:
@@ -191,7 +191,7 @@ class Tcp(_InMemory, TcpSocket):
         if flags & _PEEK:
             return bytes(waiting[:size])
         data = take(waiting, size)
-        thread.note(Act.RECEIVE)
+        thread.note_received()
         if self._received.unread:
             self._received.deliver()
         if self.machine.observer is not None:

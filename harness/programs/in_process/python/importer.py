@@ -307,10 +307,14 @@ def _folders(thread: Thread, given: list[str]) -> _Folders:
 
 def _on_nodes_disk(name: str, folders: Sequence[str]) -> ModuleSpec | None:
     disk: Any = cpu.thread.machine.disk
-    if name in sys.builtin_module_names or not disk.volume.top.entries:
+    if name in sys.builtin_module_names:
         return None
+    last = name.rpartition(".")[2]
+    entries = (os.fsencode(last), os.fsencode(f"{last}.py"))
     for folder in folders:
-        base = f"{folder}/{name.rpartition('.')[2]}"
+        if on_disk(cpu.thread, folder) == () and disk.volume.top.entries.keys().isdisjoint(entries):
+            continue  # the usual case: the working directory has no such module
+        base = f"{folder}/{last}"
         for file in (f"{base}/__init__.py", f"{base}.py"):
             if access(file, os.F_OK):
                 return spec_from_file_location(name, file, loader=_Private(name, file))  # type: ignore[arg-type]

@@ -17,6 +17,7 @@ from harness.programs.in_process.core.supervisor import Supervisor
 from harness.programs.in_process.core.threads import Process, Thread, cpu, leave
 from harness.programs.virtual.kernel.machine import Machine
 from harness.programs.virtual.messages import BOOT_NS
+from nemesis.faults.active_links import Links
 from nemesis.faults.messages import CLIENTS
 from nemesis.plan.data import Virtual
 
@@ -39,8 +40,8 @@ class _Unscheduled(Thread):
 def _unscheduled_thread() -> Thread:
     log: Any = SimpleNamespace(rows=deque(maxlen=0))
     supervisor: Any = Supervisor(0, log)
-    no_network: Any = None
-    machine = Machine(CLIENTS, "clients", CLIENTS_ADDRESS, supervisor, no_network, Virtual())
+    network: Any = SimpleNamespace(links=Links(seed=0))
+    machine = Machine(CLIENTS, "clients", CLIENTS_ADDRESS, supervisor, network, Virtual())
     return _Unscheduled(_PID, Process(_PID, machine, None, "", HOST), print)
 
 

@@ -4,6 +4,7 @@ import _random
 import datetime
 import errno
 import time
+from collections.abc import Callable
 from types import ModuleType
 from typing import Any
 
@@ -20,25 +21,28 @@ _CLOCKS = range(time.CLOCK_TAI + 1)
 _PROCESSOR_CLOCKS = (time.CLOCK_PROCESS_CPUTIME_ID, time.CLOCK_THREAD_CPUTIME_ID)
 
 
-def monotonic_ns() -> int:
-    thread = cpu.thread
-    thread.polls = polls = thread.polls + 1  # ``count_poll``, inlined
-    if polls >= POLLS_OF_DECLARED_LOOP:
-        thread.limit_polling()
-    thread.scheduler.now += READ_NS
-    return thread.machine.monotonic()
+def _clock(*, is_wall: bool, in_seconds: bool) -> Callable[[], Any]:
+    """Programs read their clocks very often, so this inlines ``count_poll`` and ``Machine.monotonic``."""
+
+    def read() -> float:
+        thread = cpu.thread
+        thread.polls = polls = thread.polls + 1
+        if polls >= POLLS_OF_DECLARED_LOOP:
+            thread.limit_polling()
+        scheduler, clock = thread.scheduler, thread.machine.clock
+        scheduler.now = now_ns = scheduler.now + READ_NS
+        reading_ns = now_ns + clock.ahead_ns if clock.rate == 1.0 else clock.monotonic(now_ns)
+        if is_wall:
+            reading_ns += clock.wall_offset_ns
+        return reading_ns / 1e9 if in_seconds else reading_ns
+
+    return read
 
 
-def monotonic() -> float:
-    return monotonic_ns() / 1e9
-
-
-def time_ns() -> int:
-    return monotonic_ns() + cpu.thread.machine.clock.wall_offset_ns
-
-
-def time_s() -> float:
-    return (monotonic_ns() + cpu.thread.machine.clock.wall_offset_ns) / 1e9
+monotonic = _clock(is_wall=False, in_seconds=True)
+monotonic_ns: Callable[[], int] = _clock(is_wall=False, in_seconds=False)
+time_s = _clock(is_wall=True, in_seconds=True)
+time_ns: Callable[[], int] = _clock(is_wall=True, in_seconds=False)
 
 
 def process_time_ns() -> int:

@@ -35,11 +35,21 @@ def _on_disk(fd: Any, call: str) -> OpenFile:
 
 @system_call("read")
 def _read(file: File, size: int) -> bytes:
-    return file.read_some(cpu.thread, size)
+    thread = cpu.thread
+    while (data := file.try_read(thread, size, 0)) is None:
+        file.wait(thread, None)
+    return data
+
+
+def read(fd: int, size: int) -> bytes:
+    file = cpu.thread.process.files.get(fd) if type(fd) is type(size) is int else None
+    if file is not None and file.can_be_polled and size >= 0:
+        return _read(file, size)
+    return _read_any(fd, size)
 
 
 @query
-def read(fd: int, size: int) -> bytes:
+def _read_any(fd: int, size: int) -> bytes:
     """As under the tracer, reading a file takes no time."""
     file = _file(fd)
     if size < 0:
@@ -61,8 +71,13 @@ def readinto(fd: int, buffer: Buffer) -> int:
 
 @system_call("write")
 def write(fd: int, data: Buffer) -> int:
+    """A blocking descriptor takes everything."""
     thread = cpu.thread
-    return thread.process.file(fd).write_some(thread, data if type(data) is bytes else bytes(memoryview(data)))
+    file = thread.process.files.get(fd) or thread.process.file(fd)
+    if type(data) is not bytes:
+        data = bytes(memoryview(data))
+    done = file.try_write(thread, data)
+    return done if done == len(data) else file.write_rest(thread, data, done, None)
 
 
 @query

@@ -21,8 +21,12 @@ _FAIR_AFTER_NS = 1_000_000
 
 def _lateness_ns(thread: Thread) -> int:
     """The feeder threads of ``multiprocessing`` are left to ``pipes.py``."""
-    is_affected = thread.machine.network.links.by_link and thread.machine.is_node and not thread.process.semaphores
-    return draw_delay_ns(thread) if is_affected else 0
+    return draw_delay_ns(thread) if thread.machine.is_node and not thread.process.semaphores else 0
+
+
+def _wake_up_late(thread: Thread) -> None:
+    if thread.own_link.rules:
+        thread.delay(_lateness_ns(thread))
 
 
 @system_call("futex")
@@ -31,7 +35,7 @@ def _wake(waiters: list[Thread]) -> int:
     for waiter in waiters:
         thread.scheduler.wake(waiter)
     thread.note(Act.WAKE)
-    thread.owed_delay_ns = _lateness_ns(thread)
+    thread.owed_delay_ns = _lateness_ns(thread) if thread.own_link.rules else 0
     return 1
 
 
@@ -81,7 +85,7 @@ class Lock:
                     self.release()
                 raise
             if self._owner is None or self._heir is thread:
-                thread.delay(_lateness_ns(thread))
+                _wake_up_late(thread)
         self._owner = thread
         self._heir = None
         return True
@@ -109,7 +113,10 @@ class Lock:
     __enter__ = acquire
 
     def __exit__(self, *_: object) -> None:
-        self.release()
+        if self._owner is None or self._waiters or cpu.thread.owed_delay_ns:
+            self.release()
+        else:
+            self._owner = self._heir = None
 
     def locked(self) -> bool:
         return self._owner is not None
@@ -213,7 +220,7 @@ class SimpleQueue:
         item = self._items.popleft()
         if self._items and self._waiters:  # a second put may have woken this thread again, and not the next one
             thread.scheduler.wake(self._waiters[0])
-        thread.delay(_lateness_ns(thread))
+        _wake_up_late(thread)
         return item
 
     def put_nowait(self, item: Any) -> None:

@@ -74,7 +74,7 @@ class SemLock:
         if self._is_recursive and self._is_mine():
             self._taken += 1
             return True
-        if semaphore.guarded_pipe is not None and thread.machine.network.links.by_link:
+        if semaphore.guarded_pipe is not None and thread.own_link.rules:
             semaphore.guarded_pipe.hold_sender(thread, is_feeder=thread.tid != thread.process.pid)
         if not semaphore.value:
             if not block or (timeout is not None and timeout <= 0):

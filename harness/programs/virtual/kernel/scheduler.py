@@ -12,7 +12,7 @@ import heapq
 import random
 import select
 from collections.abc import Callable, Generator
-from typing import Any, Final, Protocol
+from typing import Any, Protocol
 
 from harness.programs.virtual.kernel.tracee import Process, Thread, Waiting
 from harness.programs.virtual.kernel.x86_64 import NUMBERS
@@ -41,8 +41,8 @@ _Timer = tuple[int, int, Callable[..., None] | None, tuple[Any, ...]]
 
 The timeout of a wait has no action, and the arguments (thread, its ``wait_count``). Timeouts are never cancelled: one
 is *stale*, and does nothing, if its thread has begun another wait since."""
-_TIME: Final = 0
-"""The index of a timer's time."""
+_LAST_TIMER: _Timer = (2**63, 0, lambda: None, ())
+"""It never fires, so the heap of timers is never empty."""
 
 
 class ActivityInterface(Protocol):
@@ -93,7 +93,7 @@ class Scheduler:
         self.on_polling: Callable[[Thread], None] = lambda thread: None
         self.activity: ActivityInterface | None = None
         """Set if the checks need the order of the nodes' actions."""
-        self._timers: list[_Timer] = []
+        self._timers: list[_Timer] = [_LAST_TIMER]
         """A heap. The serial number makes timers with the same time fire in the order of their creation."""
         self._serial = 0
         self._max_timers = MAX_STALE_TIMERS
@@ -154,16 +154,15 @@ class Scheduler:
             if not runnable:
                 if activity is not None and activity.may_rest:
                     activity.cluster_waits()
-            elif not timers or timers[0][_TIME] > self.now:
+            elif timers[0][0] > self.now:
                 # 2. Unless a timer is due, give a random thread a turn.
-                chosen = int(draw() * len(runnable)) if len(runnable) > 1 else 0
-                thread = self.running = runnable.pop(chosen)
+                thread = self.running = runnable.pop(int(draw() * len(runnable)) if len(runnable) > 1 else 0)
                 holds = thread.machine.holds
                 if thread.alive and not (holds.active and holds.park_if_held(thread)):
                     yield thread
                 must_poll = True
                 continue
-            if not timers or timers[0][_TIME] >= until_ns:
+            if timers[0][0] >= until_ns:
                 self.now = until_ns
                 return
             # 3. Otherwise fire the earliest timer.
@@ -175,8 +174,9 @@ class Scheduler:
                 must_poll = True
                 continue
             thread, wait_count = arguments  # a timeout touches no descriptor, so the next poll would be empty too
-            if thread.wait_count == wait_count:
-                self.wake(thread)
+            if thread.wait_count == wait_count and thread.waits:
+                thread.waits = False
+                runnable.append(thread)
 
     def _handle_ready(self) -> bool:
         """Returns whether any descriptor was ready."""

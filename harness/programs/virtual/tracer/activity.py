@@ -4,6 +4,7 @@ from pathlib import Path
 
 from harness.programs.virtual.calls import futexes
 from harness.programs.virtual.kernel.descriptors import PlainFile, Result
+from harness.programs.virtual.kernel.machine import Machine
 from harness.programs.virtual.kernel.scheduler import Scheduler
 from harness.programs.virtual.kernel.streams import KernelSocket, Stream
 from harness.programs.virtual.kernel.tracee import Process, Thread, signed
@@ -30,6 +31,7 @@ _MAY_SLEEP = _SLEEPS | _SELECTS | {_FUTEX}
 _WAKES = (futexes.WAKE, futexes.WAKE_BITSET, futexes.WAKE_OP)
 _LOCAL_CHANNELS = (Stream, KernelSocket)
 _WHOLE_PROCESS = 0
+_MAX_UNWRITTEN_BYTES = 1 << 20
 _pack = ROW.pack
 
 
@@ -60,6 +62,7 @@ class _States(dict[Process, _State]):
 class ActivityRecorder:
     def __init__(self, directory: Path, scheduler: Scheduler) -> None:
         self._file = (directory / FILE).open("wb")
+        self._rows = bytearray()
         self._scheduler = scheduler
         self._states = _States()
         self._followed: dict[Thread, Act] = {}
@@ -67,6 +70,8 @@ class ActivityRecorder:
         self._selected: dict[Thread, int] = {}
         """The threads that are in ``select`` -> its number of descriptors."""
         self._active_nodes: set[int] = set()
+        self._may_be_busy: set[Process] = set()
+        """While no thread can run and no fault holds one, all other processes are at rest."""
         self.may_rest: dict[Process, None] = {}
 
     def printed(self, thread: Thread) -> None:
@@ -105,6 +110,7 @@ class ActivityRecorder:
 
     def request_begins(self, process: Process, *, stores: bool, syncs: bool) -> None:
         self._states[process].requests += 1
+        self._may_be_busy.add(process)
         if stores:
             self._add_in_background(process, Act.STORE)
         if syncs:
@@ -142,16 +148,20 @@ class ActivityRecorder:
             self.add(thread, Act.STORE)
 
     def waits(self, thread: Thread) -> None:
-        if not thread.machine.is_node or thread.is_delayed or thread.syscall in _WRITES:
+        if not thread.machine.is_node:
+            return
+        number = thread.syscall
+        if thread.is_delayed or number in _WRITES:
+            self._may_be_busy.add(thread.process)
             return
         self.may_rest[thread.process] = None
-        previous = self._followed.get(thread)
-        if previous is None:
+        if thread not in self._followed:
             return
-        act = Act.WAIT if thread.deadline is None else Act.TIMED_WAIT
-        if thread.syscall in _MAY_SLEEP and thread.deadline is not None and self._sleeps(thread):
-            act = Act.SLEEP
-        if act is not previous and (state := self._states[thread.process]).is_recorded:
+        if thread.deadline is None:
+            act = Act.WAIT
+        else:
+            act = Act.SLEEP if number in _MAY_SLEEP and self._sleeps(thread) else Act.TIMED_WAIT
+        if act is not self._followed[thread] and (state := self._states[thread.process]).is_recorded:
             self._followed[thread] = act
             self._write(state, thread.tid, act)
 
@@ -162,28 +172,50 @@ class ActivityRecorder:
 
     def cluster_waits(self) -> None:
         """No thread can run, so each that had something to read has been woken."""
-        resting = list(filter(self._is_at_rest, self.may_rest))
-        self.may_rest.clear()
-        for process in resting:
+        resting = []
+        for process in self.may_rest:
+            if (process in self._may_be_busy or process.machine.holds.active) and self._is_busy(process):
+                continue
+            resting.append(process)
             state = self._states[process]
             if state.is_active:
                 state.is_active = False
                 self._write(state, _WHOLE_PROCESS, Act.REST)
+        self.may_rest.clear()
         for process in resting:
             machine = process.machine
             if machine.number not in self._active_nodes or not process.threads:
                 continue
-            if len(machine.processes) == 1 or all(map(self._is_at_rest, machine.processes)):
+            if len(machine.processes) == 1 or not self._has_busy_process(machine):
                 self._active_nodes.remove(machine.number)
                 self._write(self._states[process], _WHOLE_PROCESS, Act.NODE_REST)
+
+    def _has_busy_process(self, machine: Machine) -> bool:
+        suspects = machine.processes if machine.holds.active else self._may_be_busy.intersection(machine.processes)
+        return any(map(self._is_busy, suspects))
+
+    def _is_busy(self, process: Process) -> bool:
+        for thread in process.threads:
+            if not thread.waits or thread.is_delayed or thread.syscall in _WRITES:
+                return True
+        if self._states[process].requests:
+            return True
+        self._may_be_busy.discard(process)
+        return False
 
     def ended(self, process: Process, code: int) -> None:
         state = self._states[process]
         if state.is_recorded:
             self._write(state, _WHOLE_PROCESS, Act.CRASH if code else Act.EXIT)
         del self._states[process]
+        self._may_be_busy.discard(process)
+
+    def flush_if_due(self) -> None:
+        if len(self._rows) > _MAX_UNWRITTEN_BYTES:
+            self._file.write(self._rows.take_bytes())
 
     def close(self) -> None:
+        self._file.write(self._rows)
         self._file.close()
 
     def add(self, thread: Thread, act: Act) -> None:
@@ -195,7 +227,9 @@ class ActivityRecorder:
             self._followed[thread] = act
         state.is_active = True
         self._active_nodes.add(state.node)
-        self._write(state, thread.tid, act)
+        state.tid = tid = thread.tid  # ``_write``, inlined
+        state.act = act
+        self._rows += _pack(self._scheduler.now, state.node, state.pid, tid, act)
 
     def _add_in_background(self, process: Process, act: Act) -> None:
         """The checks then treat it like the work of a pool of threads, whose steps overlap."""
@@ -205,13 +239,7 @@ class ActivityRecorder:
             self._active_nodes.add(state.node)
             self._write(state, -process.pid, act)
 
-    def _is_at_rest(self, process: Process) -> bool:
-        for thread in process.threads:
-            if not thread.waits or thread.is_delayed or thread.syscall in _WRITES:
-                return False
-        return not self._states[process].requests
-
     def _write(self, state: _State, tid: int, act: Act) -> None:
         state.tid = tid
         state.act = act
-        self._file.write(_pack(self._scheduler.now, state.node, state.pid, tid, act))
+        self._rows += _pack(self._scheduler.now, state.node, state.pid, tid, act)

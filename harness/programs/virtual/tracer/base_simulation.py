@@ -249,6 +249,8 @@ class Simulation(ABC):
     def _flush_if_due(self) -> None:
         if len(self.supervisor.log.rows) > self.flush_rows:
             self.supervisor.log.flush()
+            if self._activity is not None:
+                self._activity.flush_if_due()
             if self.network.arrivals is None:  # otherwise the time of an arrival may still change
                 self.network.flush()
 

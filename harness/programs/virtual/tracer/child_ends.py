@@ -1,7 +1,8 @@
 """Collects the exits of forked processes and threads that may be crashes. Nothing here changes the run."""
 
 import signal
-from collections import Counter, deque
+from collections import Counter, defaultdict, deque
+from functools import partial
 
 from harness.programs.virtual.kernel.tracee import Process, Thread
 from harness.programs.virtual.messages import ChildEnded, ThreadEnded
@@ -20,12 +21,12 @@ class ChildEnds:
         self._ended: list[ChildEnded | ThreadEnded] = []
         self._counts: Counter[tuple[int, int | None]] = Counter()
         """By node and exit code, which a thread lacks."""
-        self._printed_ns: dict[Thread, deque[int]] = {}
+        self._printed_ns: defaultdict[Thread, deque[int]] = defaultdict(partial(deque, maxlen=MAX_PRINTS))
 
     def printed(self, thread: Thread) -> None:
         thread.process.has_printed = True
         if self._may_be_agents and thread.machine.is_node and thread.tid != thread.process.pid:
-            self._printed_ns.setdefault(thread, deque(maxlen=MAX_PRINTS)).append(thread.machine.scheduler.now)
+            self._printed_ns[thread].append(thread.machine.scheduler.now)
 
     def add_thread(self, thread: Thread) -> None:
         machine = thread.machine

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterable, Mapping
+from functools import lru_cache
 from operator import itemgetter
 
 from harness.programs.virtual.kernel.scheduler import Scheduler
@@ -9,10 +10,12 @@ from harness.programs.virtual.network.arrivals import Arrivals
 from harness.record.line_matches import matches_from
 from harness.record.log_lines import searchable_lines
 from harness.record.pattern_search import first_match, longest_keyword
-from harness.record.step_fields import StepReader
+from harness.record.step_fields import StepFields, StepReader
 from nemesis.triggers.printed_steps import LEARNED, REPLIED, SKIPPED, STEP, Party, PrintedStep, StepWait
 
 _LONGEST_NUMBER = 100
+_REMEMBERED_WRITES = 64
+"""The agents often print the same line, one soon after the other."""
 _Round = tuple[str, str]
 """An instance and a ballot."""
 
@@ -23,6 +26,7 @@ class StepFinder:
         self._arrivals = arrivals
         readers = {kind: StepReader(re.compile(pattern)) for kind, pattern in patterns.items()}
         self._readers = [(longest_keyword(reader.pattern), kind, reader) for kind, reader in readers.items()]
+        self._find = lru_cache(maxsize=_REMEMBERED_WRITES)(self._steps_in)
         self._steps: list[PrintedStep] = []
         self._taken = 0
         self._decisions: dict[_Round, int] = {}
@@ -39,6 +43,17 @@ class StepFinder:
             self._waits.setdefault(wait.kind, []).append((wait, set()))
 
     def read(self, node: int, lines: bytes) -> None:
+        found = self._find(lines)
+        if not found:
+            return
+        thread = self._scheduler.thread_in_call()
+        printer = self._arrivals.endpoint(node, thread.process.pid if thread else 0)
+        party, senders = printer.party, printer.senders
+        for kind, fields in found:
+            self._add(PrintedStep(kind, party, senders, fields.agent, fields.instance, fields.ballot, fields.value))
+
+    def _steps_in(self, lines: bytes) -> list[tuple[str, StepFields]]:
+        steps = []
         for line in searchable_lines(lines):
             found = [
                 (match.start(), kind, reader.fields(match))
@@ -46,15 +61,10 @@ class StepFinder:
                 if keyword in line and (first := first_match(reader.pattern, line))
                 for match in matches_from(first)
             ]
-            if not found:
-                continue
             if len(found) > 1:
                 found.sort(key=itemgetter(0))
-            thread = self._scheduler.thread_in_call()
-            party = self._arrivals.party(node, thread.process.pid if thread else 0)
-            senders = self._arrivals.senders(party)
-            for _, kind, fields in found:
-                self._add(PrintedStep(kind, party, senders, fields.agent, fields.instance, fields.ballot, fields.value))
+            steps += [(kind, fields) for _, kind, fields in found]
+        return steps
 
     def take(self) -> tuple[PrintedStep, ...]:
         steps = tuple(self._steps)
