@@ -22,7 +22,7 @@ from harness.programs.in_process.core import identities
 from harness.programs.in_process.core.cpython import address_of
 from harness.programs.in_process.core.interpreter import HOST, Active, Interpreter, shared
 from harness.programs.in_process.core.threads import STANDARD_LIBRARY, Thread, cpu, leave
-from harness.programs.in_process.devices.paths import HOST_FILES, absolute, on_disk
+from harness.programs.in_process.devices.paths import HOST_FILES, absolute, disk_of, on_disk
 from harness.programs.in_process.python.adaptations import ADAPTATIONS, Forwarder, adapt_common_modules
 from harness.programs.in_process.python.compiled_code import CODE
 from harness.programs.in_process.python.extensions import (
@@ -306,19 +306,24 @@ def _folders(thread: Thread, given: list[str]) -> _Folders:
 
 
 def _on_nodes_disk(name: str, folders: Sequence[str]) -> ModuleSpec | None:
-    disk: Any = cpu.thread.machine.disk
     if name in sys.builtin_module_names:
         return None
     last = name.rpartition(".")[2]
-    entries = (os.fsencode(last), os.fsencode(f"{last}.py"))
     for folder in folders:
-        if on_disk(cpu.thread, folder) == () and disk.volume.top.entries.keys().isdisjoint(entries):
-            continue  # the usual case: the working directory has no such module
-        base = f"{folder}/{last}"
-        for file in (f"{base}/__init__.py", f"{base}.py"):
+        if not _has_entry(folder, last, f"{last}.py"):  # the usual case, for which ``access`` would be slow
+            continue
+        for file in (f"{folder}/{last}/__init__.py", f"{folder}/{last}.py"):
             if access(file, os.F_OK):
                 return spec_from_file_location(name, file, loader=_Private(name, file))  # type: ignore[arg-type]
     return None
+
+
+def _has_entry(folder: str, *names: str) -> bool:
+    try:
+        entries = disk_of(cpu.thread).find(on_disk(cpu.thread, folder) or ()).entries
+    except OSError:
+        return False
+    return any(os.fsencode(name) in entries for name in names)
 
 
 @cache

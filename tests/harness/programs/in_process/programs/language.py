@@ -88,6 +88,17 @@ def case_modules_from_files():
     show(importlib.util.find_spec, "missing")
 
 
+def case_packages_in_subfolders():
+    os.makedirs("lib/package")
+    for name in ("package/__init__.py", "package/part.py", "no_folder"):
+        with open(f"lib/{name}", "w") as file:
+            file.write("print('executed', __name__)")
+    sys.path += ["absent", "lib/no_folder", "lib"]
+    importlib.import_module("package.part")
+    show(importlib.util.find_spec, "package.missing")
+    show(importlib.util.find_spec, "no_folder")
+
+
 def case_stacks_and_warnings():
     print([frame.name for frame in traceback.extract_stack()])
     threading.Thread(target=lambda: print([frame.name for frame in traceback.extract_stack()])).run()
