@@ -1,5 +1,5 @@
 """Programs that use the clock, random numbers, and the interpreter itself."""
-# ruff: noqa: PTH123
+# ruff: noqa: PTH103, PTH123
 
 import os
 import sys
