@@ -21,7 +21,7 @@ def offer(record, *offers):
 
 
 def reword_plan(record):
-    record.faults[1] = replace(record.faults[1], params={"senders": "silence"})
+    record.faults[1] = replace(record.faults[1], params={"way": "in", "probability": 1})
 
 
 def end_later(record):
@@ -41,7 +41,7 @@ CHANGES = [
     end_later,
     lambda record: record.rows.append(replace(record.rows[0], edge="end", time_ns=ns(3))),
     lambda record: record.rows.append(replace(record.rows[0], edge="end", time_ns=ns(4))),
-    lambda record: record.fault("withhold", "n2", 5, 6),
+    lambda record: record.fault("drop", "n2", 5, 6),
     reword_plan,
 ]
 
