@@ -7,7 +7,6 @@ from typing import Any, TypedDict
 import msgspec
 
 from harness.errors import UserError
-from harness.runs.written_code import with_fault_code
 from harness.systems.loading.user_code import stored_checker
 from harness.systems.own_code.own_files import is_own_file
 from harness.systems.system import System
@@ -17,6 +16,7 @@ from nemesis.plan import Plan
 from nemesis.plan.durations import positive_duration
 from nemesis.suggest import did_you_mean
 from nemesis.user_code import UserCode
+lazy from harness.runs.written_code import with_fault_code
 
 PathLike = str | os.PathLike[str]
 SystemLike = System | type | PathLike | None

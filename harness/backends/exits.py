@@ -10,9 +10,9 @@ would.
 import re
 import signal
 
-from harness.backends.contract import RunDisturbed
 from harness.record.pattern_search import first_match
 from nemesis.backend_interface import Evidence
+lazy from harness.backends.contract import RunDisturbed
 
 EXIT_OUTPUT_LINES = 5
 """How many of a program's last lines are recorded with its exit."""

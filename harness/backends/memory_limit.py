@@ -5,8 +5,8 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 
-from harness.backends.contract import LimitReached
 from harness.host import procfs
+lazy from harness.backends.contract import LimitReached
 
 MEMORY_FILES = ("status", "smaps_rollup")
 """In /proc/PID. The first is cheap, but overestimates, because it counts a shared page once for each process."""

@@ -15,9 +15,9 @@ from harness.record.line_matches import allowing_padding
 from harness.record.log_format import ABRIDGED, LOAD_BEGINS, STAMP
 from harness.record.log_lines import searchable_lines
 from harness.record.pattern_search import first_match
-from harness.system_kind import kind_declared_by
-from harness.systems.loading.declared import declared_by
-from harness.systems.system import System
+lazy from harness.system_kind import kind_declared_by
+lazy from harness.systems.loading.declared import declared_by
+lazy from harness.systems.system import System
 
 CONTEXT_BYTES = 128 << 10
 """How much stays on each side of a report of a bug, for its stack and its reason."""

@@ -14,8 +14,6 @@ from harness.errors import HarnessFault, UserError
 from harness.failures.findings.finding import BEST_PLAN, FIXED, Finding
 from harness.failures.findings.signature import Signature
 from harness.failures.reproducing.backend_choice import settled
-from harness.failures.reproducing.failing_steps import missed_by_failing_run, waits_of_failing_run
-from harness.failures.reproducing.passed_retests import earlier_pass
 from harness.failures.reproducing.recorded_runner import runner_of_run, runner_on
 from harness.failures.reproducing.retest import MAX_IN_MEMORY_RUNS, MAX_RUNS, PlanRetest, Retest
 from harness.failures.reproducing.runner import Attempt, Runner
@@ -31,6 +29,8 @@ from harness.systems.settings import allows, drawn_settings
 from nemesis.plan import Plan, PlanError
 from nemesis.plan.data import with_system_of
 from nemesis.plan.reproducer import Reproducer
+lazy from harness.failures.reproducing.failing_steps import missed_by_failing_run, waits_of_failing_run
+lazy from harness.failures.reproducing.passed_retests import earlier_pass
 
 RUNS_OF_FIXED = 4
 """How many variations of a fixed finding each new build gets."""

@@ -24,7 +24,6 @@ from harness.failures.findings.finding import BEST_PLAN, Finding, moved_to
 from harness.failures.findings.leading import SYMPTOM_FILE, mark_kept_for
 from harness.failures.reproducing.recorded_runner import runner_on
 from harness.failures.reproducing.runner import Attempt, Runner, discard_record
-from harness.failures.reproducing.shrinking.output import SHRUNK_TEST, write_shrunk, write_shrunk_run
 from harness.failures.reproducing.shrinking.result import ShrinkResult
 from harness.host import ownership
 from harness.host.files import is_disk_full, sync_path, sync_tree
@@ -39,6 +38,7 @@ from harness.runs.workers.interrupt import deferred_interrupts
 from harness.runs.workers.pool import WorkerDied, call_within_deadline
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import Symptom
+lazy from harness.failures.reproducing.shrinking.output import SHRUNK_TEST, write_shrunk, write_shrunk_run
 
 KEPT_IN_REAL_TIME = 5
 """How many failed runs are kept for each rule. A deterministic backend keeps one, since seeds reproduce the others."""

@@ -9,7 +9,6 @@ import traceback
 from collections.abc import Callable, Collection, Iterable
 from types import ModuleType
 
-from harness.checkers.anomalies.naming import explain_all
 from harness.checkers.case import Case
 from harness.checkers.recorded import availability
 from harness.host.trust import UntrustedCode
@@ -33,6 +32,7 @@ from harness.record.rows import RecordedRun
 from harness.record.unmasked_checks import with_unmasked_checks
 from harness.system_kind import kind_for
 from nemesis.plan import Plan
+lazy from harness.checkers.anomalies.naming import explain_all
 lazy from harness.programs.servers.specifications.checking import specified_durability
 
 Check = Callable[[Case], CheckResult]

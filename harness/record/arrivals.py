@@ -10,7 +10,7 @@ from pathlib import Path
 
 import msgspec
 
-from harness.record.scrubbing import WIRE
+from harness.record.wire import WIRE
 
 _SENT = attrgetter("sent_ns")
 _ARRIVED = attrgetter("arrived_ns")

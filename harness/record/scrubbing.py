@@ -23,11 +23,11 @@ from harness.record.redaction.secret_files import has_secret_name, likely_secret
 from harness.record.rows import FaultEvent, Operation, RowWriter, read_rows
 from harness.record.search_files import SITES
 from harness.record.unmasked_logs import has_unmasked_logs
+from harness.record.wire import WIRE
 from nemesis.triggers.file_names import NUMBER
 
 TEXT_BYTES_MAX = 64 << 20
 SNIFF_BYTES = 8192
-WIRE = Path("trace", "wire.jsonl")
 _TEXT_FOLDERS = ("logs", assertions.FOLDER)
 _DISKS = (Path("data"), DISK_AT_START)
 

@@ -52,7 +52,6 @@ from harness.runs.run_secrets import scrub_keeping_verdict, scrub_opened_files
 from harness.runs.scheduling import check_supported, scheduler_for
 from harness.runs.stall_detector import StallDetector, StarvationLog
 from harness.runs.stored_code import remember_code
-from harness.runs.supervisor import Supervisor
 from harness.runs.tracer_fallback import WHY_TRACER, must_allow_tracer
 from harness.runs.variables import with_variables
 from harness.runs.watchdog import Aborted, Watchdog
@@ -66,6 +65,7 @@ from nemesis.plan import MILLISECOND, SECOND, Plan, longest_operation_ns, scaled
 from nemesis.recovery.deadline import Deadline
 from nemesis.scheduling.chained_scheduler import GRID_NS
 from nemesis.scheduling.scheduler import Edge
+lazy from harness.runs.supervisor import Supervisor
 
 PROGRESS_NS = 100 * MILLISECOND
 INTERRUPTED_WAIT_NS = 400 * MILLISECOND

@@ -24,7 +24,7 @@ from msgspec.structs import replace
 from harness.record.explanation import Event
 from harness.record.log_lines import LogLine
 from harness.record.results import Violation
-from harness.record.scrubbing import WIRE
+from harness.record.wire import WIRE
 from harness.text.plurals import count
 from harness.text.times import span
 from reports.figures.diagram import MAX_STEPS, Diagram, fault_events, notes_on_omissions

@@ -12,9 +12,9 @@ from harness.programs.in_process.launch import LAUNCH
 from harness.programs.virtual.backend import VirtualBackend
 from harness.programs.virtual.messages import Setup, Unsupported
 from harness.programs.virtual.questions import Stop
-from harness.programs.virtual.stacks.python import reported_stacks
-from harness.programs.virtual.stacks.stack import Stacks
 from harness.programs.virtual.tracer_handle import Tracer
+lazy from harness.programs.virtual.stacks.python import reported_stacks
+lazy from harness.programs.virtual.stacks.stack import Stacks
 
 
 class _RunProcess(Tracer):

@@ -17,8 +17,7 @@ from harness.programs.virtual.network.tcp import TcpSocket
 from harness.programs.virtual.observing.observer import Observer, inbox_of
 from harness.programs.virtual.observing.stops import Stops
 from harness.programs.virtual.observing.values import value_words
-from harness.programs.virtual.questions import ProcessState, Stop, ThreadState
-from harness.programs.virtual.stacks.stack import MAX_DEPTH
+from harness.programs.virtual.questions import MAX_DEPTH, ProcessState, Stop, ThreadState
 from harness.record.observations import MAX_CONTENT_BYTES, FailedCall, Message, Receipt
 
 _FUTEX = NUMBERS["futex"]

@@ -61,7 +61,6 @@ from harness.programs.virtual.preparer import Preparer
 from harness.programs.virtual.process_faults import ProcessFaults
 from harness.programs.virtual.questions import Stop
 from harness.programs.virtual.stacks.loops import name_place
-from harness.programs.virtual.stacks.stack import Stacks
 from harness.programs.virtual.traced_clients import TracedClients
 from harness.programs.virtual.tracer_handle import Tracer, remote_simulation
 from harness.record import assertions
@@ -86,6 +85,7 @@ from nemesis.triggers.printed_steps import ACCEPTED, EACH_STEP, STEP, PrintedSte
 from nemesis.triggers.sites import operation_of
 lazy from harness.programs.virtual.crash_images import DiskImage, Situation
 lazy from harness.programs.virtual.stacks.reader import StackReader
+lazy from harness.programs.virtual.stacks.stack import Stacks
 
 GRID_NS = 50 * MILLISECOND
 LONGEST_LULL_POLLS = 20

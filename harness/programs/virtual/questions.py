@@ -14,6 +14,9 @@ from typing import NamedTuple
 
 from harness.programs.lines.java.probes import ProbedClass
 
+MAX_DEPTH = 64
+"""How many frames of a stack are read."""
+
 
 class Binary(NamedTuple):
     """Sent by the tracer when a node maps a new binary. The harness answers with ``BreakpointOffsets | None``."""

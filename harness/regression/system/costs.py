@@ -15,7 +15,7 @@ from harness.programs.lines.coverage import read_coverage
 from harness.programs.virtual.kernel.call_log import count_calls
 from harness.record.rows import TIMED_OUT, RecordedRun
 from harness.record.safety import is_stall_rule
-from harness.record.scrubbing import WIRE
+from harness.record.wire import WIRE
 from harness.regression.decision import RECOVERY
 from harness.regression.known_failures import known_findings_of
 from harness.regression.samples import Cost

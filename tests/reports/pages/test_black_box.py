@@ -8,7 +8,7 @@ from click.testing import CliRunner
 
 from harness.commands import events
 from harness.record.results import Violation
-from harness.record.scrubbing import WIRE
+from harness.record.wire import WIRE
 from reports.figures.lanes import event_lanes, node_lanes
 from reports.figures.wire_diagram import wire_diagram
 from reports.loading import load

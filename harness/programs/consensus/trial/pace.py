@@ -32,7 +32,7 @@ from harness.programs.consensus.strategy.stop_events import DECIDED, REPLY
 from harness.programs.consensus.strategy.time_scale import PATIENT_NS
 from harness.programs.consensus.trial.failed_ballots import keep_failing
 from harness.programs.consensus.trial.leader_change import has_replaced_leader
-from harness.record.scrubbing import WIRE
+from harness.record.wire import WIRE
 from nemesis.faults import Fault
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.faults.messages import WITHIN

@@ -92,6 +92,8 @@ class Importer:
         self._finders = list(sys.meta_path)
         self._specs: dict[tuple[str, tuple[str, ...]], ModuleSpec | None] = {}
         self._provided: dict[str, ModuleType] = {}
+        self._host_modules: dict[str, ModuleType] = {}
+        """As of the last look, which has added them to one of the next two sets."""
         self._of_host: set[int] = set()
         self._of_shared: set[int] = set()
         """The addresses of the modules' globals, by which ``_import`` knows its caller."""
@@ -160,8 +162,9 @@ class Importer:
         return module
 
     def _note_host_modules(self) -> None:
-        for name, module in list(HOST.modules.items()):
-            if isinstance(module, ModuleType):
+        noted, self._host_modules = self._host_modules, HOST.modules.copy()
+        for name, module in self._host_modules.items():
+            if noted.get(name) is not module and isinstance(module, ModuleType):
                 (self._of_shared if is_among(name, COMMON) else self._of_host).add(address_of(vars(module)))
 
     def _is_for_all(self, name: str) -> bool:

@@ -31,7 +31,7 @@ from harness.programs.virtual.network.severing import Severing
 from harness.programs.virtual.network.socket_options import Key, Options
 from harness.programs.virtual.network.withholding import Withholding
 from harness.record.redaction.masking import CONTEXT_BYTES, Mask
-from harness.record.scrubbing import WIRE
+from harness.record.wire import WIRE
 from nemesis.backend_interface import Evidence
 from nemesis.faults.active_links import Links
 from nemesis.plan.data import Virtual

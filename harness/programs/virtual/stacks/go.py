@@ -10,9 +10,9 @@ from harness.programs.lines.go import main_names, package_of
 from harness.programs.lines.go_table import GoCall, GoTable
 from harness.programs.lines.own_code import OwnCode, is_generic, is_go_standard_library, is_in_go_project
 from harness.programs.virtual.kernel.x86_64 import FRAME_POINTER, INSTRUCTION
-from harness.programs.virtual.questions import ThreadState
+from harness.programs.virtual.questions import MAX_DEPTH, ThreadState
 from harness.programs.virtual.stacks.process import StoppedProcess
-from harness.programs.virtual.stacks.stack import MAX_DEPTH, Call, Stack, origin_of
+from harness.programs.virtual.stacks.stack import Call, Stack, origin_of
 
 MAX_GOROUTINES = 100_000
 # Indexes of the words in the runtime's ``g``, which are the same in all versions. The last three are in ``sched``.

@@ -3,8 +3,8 @@
 import re
 
 from harness.programs.lines.own_code import OwnCode
-from harness.programs.virtual.questions import ProcessState
-from harness.programs.virtual.stacks.stack import MAX_DEPTH, Call, Stack, origin_of
+from harness.programs.virtual.questions import MAX_DEPTH, ProcessState
+from harness.programs.virtual.stacks.stack import Call, Stack, origin_of
 from harness.programs.virtual.stacks.tools import NoStacks
 
 _THREAD = re.compile(r'^".* nid=(?P<id>0x[0-9a-f]+|\d+) .*\n(?P<body>(?:[ \t].*\n)*)', re.MULTILINE)

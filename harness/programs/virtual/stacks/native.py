@@ -13,9 +13,10 @@ from typing import NamedTuple
 from harness.programs.lines.demangling import demangled
 from harness.programs.lines.elf import Elf
 from harness.programs.lines.own_code import GENERIC_NAME, OwnCode
+from harness.programs.virtual.questions import MAX_DEPTH
 from harness.programs.virtual.stacks.core_file import core_file
 from harness.programs.virtual.stacks.process import StoppedProcess
-from harness.programs.virtual.stacks.stack import MAX_DEPTH, Call, Origin, Stack, origin_of
+from harness.programs.virtual.stacks.stack import Call, Origin, Stack, origin_of
 from harness.programs.virtual.stacks.tools import ADDR2LINE, EU_STACK
 
 _THREAD = re.compile(r"^TID (?P<id>\d+):\n(?P<body>(?:#.*\n)*)", re.MULTILINE)

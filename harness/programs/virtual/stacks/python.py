@@ -9,9 +9,9 @@ import msgspec
 from harness.backends.restored_files import as_restored
 from harness.programs.lines.own_code import OwnCode
 from harness.programs.virtual.kernel.x86_64 import THREAD_POINTER
-from harness.programs.virtual.questions import Stop
+from harness.programs.virtual.questions import MAX_DEPTH, Stop
 from harness.programs.virtual.stacks.process import StoppedProcess
-from harness.programs.virtual.stacks.stack import MAX_DEPTH, Call, Stack, origin_of
+from harness.programs.virtual.stacks.stack import Call, Stack, origin_of
 from harness.programs.virtual.stacks.tools import PY_SPY
 
 _INTERPRETER = re.compile(r"python[\d.]*[dt]?|libpython\d.*")

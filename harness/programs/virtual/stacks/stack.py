@@ -7,8 +7,6 @@ from typing import NamedTuple
 from harness.programs.lines.own_code import STORAGE
 from harness.record.explanation import Frame
 
-MAX_DEPTH = 64
-
 
 class Origin(IntEnum):
     GENERIC = 0

@@ -12,7 +12,7 @@ from harness.failures.reproducing.runner import Attempt
 from harness.programs.clients.resuming import can_resume
 from harness.programs.servers.crash_images.earlier_record import read_record
 from harness.programs.servers.crash_images.taking import Found, Harvest, taking_images
-from harness.record.scrubbing import WIRE
+from harness.record.wire import WIRE
 from harness.workloads.catalogue import find_workload
 from nemesis.search_memory.table.situations import FIRST_START
 

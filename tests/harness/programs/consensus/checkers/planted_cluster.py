@@ -18,7 +18,7 @@ from harness.record import situations
 from harness.record.arrivals import Arrivals, Transmission
 from harness.record.file_operations import write_file_operations
 from harness.record.log_lines import LogLine
-from harness.record.scrubbing import WIRE
+from harness.record.wire import WIRE
 from tests.harness.programs.consensus.checkers.test_checks import Record, ns
 
 MISTAKES = {

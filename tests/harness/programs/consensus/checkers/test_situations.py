@@ -11,8 +11,8 @@ from harness.programs.consensus.checkers.situations import count_ballot_situatio
 from harness.record import situations
 from harness.record.rows import SUBMISSIONS, Operation, RowWriter
 from harness.record.scope import Scope
-from harness.record.scrubbing import WIRE
 from harness.record.situations import never_happened, situation_lines
+from harness.record.wire import WIRE
 from tests.harness.programs.consensus.checkers.paxos_variants import Model, Variant
 from tests.harness.programs.consensus.checkers.test_checks import NODES, VOTES, Record, ns
 

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from harness.record.scrubbing import WIRE
+from harness.record.wire import WIRE
 from nemesis.backend_interface import LinkRule
 from tests.harness.backends import neighbours
 

@@ -8,7 +8,7 @@ import pytest
 from harness.programs.virtual.kernel.scheduler import Scheduler
 from harness.programs.virtual.network.links import LONG_PREVIEW_BYTES, PREVIEW_BYTES, Link, Network
 from harness.record.redaction.masking import Mask
-from harness.record.scrubbing import WIRE
+from harness.record.wire import WIRE
 from nemesis.faults.messages import CLIENTS
 from nemesis.tolerance.fault_model import TCP
 
