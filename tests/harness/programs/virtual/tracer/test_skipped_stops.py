@@ -31,7 +31,7 @@ class TracedPlayer(Player):
         super().__init__(faults)
         self._is_stopped = True
         self._tracer = SimpleNamespace(thread_in_call=lambda: None, report=self._report)
-        arrivals = SimpleNamespace(party=Party, senders=lambda party: ())
+        arrivals = SimpleNamespace(endpoint=lambda node, pid: SimpleNamespace(party=Party(node, pid), senders=()))
         self._finder = StepFinder(self._tracer, arrivals, PATTERNS)
         if has_clients:
             clients = SimpleNamespace(send_to_clients=lambda word: self.effects.append((self.lines, word)))
