@@ -5,12 +5,14 @@ import random
 import pytest
 
 from harness.programs.consensus.fault_model import in_flight_within
-from harness.programs.consensus.strategy.circumstances import circumstances_of
+from harness.programs.consensus.strategy.circumstances import Circumstances, circumstances_of
 from harness.programs.consensus.strategy.one_by_one import one_by_one
 from harness.programs.consensus.strategy.program import Printed, Program
 from harness.programs.consensus.strategy.run import Run
 from harness.programs.consensus.strategy.search import search_faults
+from harness.programs.consensus.strategy.sequence import AFFORDABLE_CHAINS, chains_of
 from harness.programs.consensus.strategy.time_scale import TimeScale
+from nemesis.draws import stream
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Pace, Plan, SystemUsed, validate
 from nemesis.strategies.explored import HINDERED, Progress
 from nemesis.tolerance.fault_model import USUAL_KINDS, FaultModel, allowed_kinds
@@ -115,6 +117,15 @@ def test_links_get_faster_after_each_run_that_they_have_hindered():
         return next(fault.params["delay_ns"] for fault in faults if fault.kind == "delay" and not fault.episode)
 
     assert [delay_ns(runs) / MILLISECOND for runs in (0, 1, 2, 100)] == [8, 4, 2, 0.5]
+
+
+def test_long_run_gets_the_first_chains_that_it_can_afford_unless_its_duration_is_fixed():
+    program = Program(THREE_REPLICAS, TimeScale(Pace()), WITH_LEADER)
+    run = Run(program, Circumstances(), 1, 60 * SECOND, SECOND, Progress(runs=1))
+    chains = chains_of(run, stream("chains"))
+    with_fixed_duration = chains_of(run._replace(is_duration_fixed=True), stream("chains"))
+    assert len(chains) == AFFORDABLE_CHAINS < len(with_fixed_duration)
+    assert chains == with_fixed_duration[:AFFORDABLE_CHAINS]
 
 
 @pytest.mark.parametrize("kind", ["kill", "pause", "stutter"])
