@@ -204,7 +204,7 @@ class _Episode:
         stop = self._chain.stops[position]
         if stop.point in FILE_POINTS and (position or self._chain.has_lag):  # the author stays with those returning
             return "others" if len(self._program.model.roles) == 1 else "proposer,others"
-        author = "author," if stop.point == Point.LEARNED else ""
+        author = "author," if stop.point in (Point.LEARNED, Point.REIGN) else ""
         return f"{author}proposer,voters,bystanders"
 
     def _leave(self, position: int, way: Way, target: str, fate: str) -> Stage:

@@ -26,6 +26,8 @@ class Point(Enum):
     VOTE = "first vote"
     QUORUM = "quorum"
     LEARNED = "decision"
+    REIGN = "several decisions"
+    """The ballot has gone on to later instances, and the other nodes know their outcome."""
     REPLY = "reply"
     NEXT_ROUND = "second reply"
     WRITE = "write"

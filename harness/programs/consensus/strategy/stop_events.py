@@ -14,6 +14,7 @@ SENT = "sent"
 RENAMED = "file:rename *"
 WRITES_IN_TAKEOVER = 4
 """Two promises and two votes."""
+DECISIONS_IN_REIGN = (3, 5)
 
 _BALLOT_EVENTS = {
     Point.PROMISES: printed_steps.PROMISE_QUORUM,
@@ -58,6 +59,8 @@ def _trigger(program: Program, chain: Chain, position: int, draw: Draw) -> str:
     match stop.point:
         case Point.LEARNED:
             return DECIDED
+        case Point.REIGN:
+            return nth(between(draw, *DECISIONS_IN_REIGN), DECIDED)
         case Point.WRITE:
             _, write = crash_at_write(program, prefers_kill=position > 0)
             return nth(between(draw, 1, WRITES_IN_TAKEOVER), write)
@@ -83,7 +86,7 @@ def final_event(program: Program, chain: Chain, draw: Draw) -> str:
     stop = chain.stops[-1]
     if stop.company == Company.HALF:
         return nth(between(draw, 6, 10), DECIDED)
-    if chain.ending in (Ending.UNINFORMED, Ending.RESTARTED) or stop.point in FILE_POINTS:
+    if chain.ending in (Ending.UNINFORMED, Ending.RESTARTED) or stop.point in (*FILE_POINTS, Point.REIGN):
         return nth(between(draw, 2, 3), DECIDED)
     if not program.printed.votes:
         return DECIDED

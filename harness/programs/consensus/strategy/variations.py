@@ -64,6 +64,13 @@ def _long_reign(chain: Chain, position: int) -> Chain | None:
     return None if position or chain.points[0] != Point.VOTE else chain._replace(has_long_reign=True)
 
 
+def _two_reigns(chain: Chain, position: int) -> Chain | None:
+    """The last ballot is stopped late, too. Those who return then meet a leader that knows of decisions without them."""
+    if not position or position < len(chain.stops) - 1 or chain.stops[position].victim != Victim.NOBODY:
+        return None
+    return chain.with_stop(position, Stop(Point.REIGN))._replace(has_long_reign=True)
+
+
 def _late_reply(chain: Chain, position: int) -> Chain | None:
     """The reply arrives at the last stop, where the proposer must be able to hear it."""
     last = len(chain.stops) - 1
@@ -186,6 +193,7 @@ WITHOUT_CRASHES = (
         is_fragile=True,
     ),
     Variation("long reign", _long_reign, (_has_instances, _has_stable_leader), weight=2, is_fragile=True),
+    Variation("two reigns", _two_reigns, (_has_instances, _has_stable_leader), weight=3, is_fragile=True),
     Variation("lag", _lag, (_has_instances,), weight=2),
     Variation("replaced file", _at_file(Point.RENAME, Restart.NOBODY), (_renames,), is_fragile=True),
 )

@@ -91,13 +91,11 @@ def test_family_with_new_states_gets_more_episodes_and_starves_none():
     restart = plain.with_stop(0, Stop(Point.QUORUM, restart=Restart.VOTERS))
 
     def shares(progress):
-        chains = islice(agenda_for(WITH_LEADER, progress), 200)
-        return Counter("plain" if chain in plain_set else chain.stops[-1].restart for chain in chains)
+        return families_played(agenda_for(WITH_LEADER, progress), 200)
 
-    plain_set = set(plain_chains(WITH_LEADER))
     usual = shares(Progress())
     steered = shares(Progress(yields={str(plain): Yield(10, 0), str(restart): Yield(10, 50)}))
-    assert steered[Restart.VOTERS] > 1.3 * usual[Restart.VOTERS]
+    assert steered["voters restart"] > 1.5 * usual["voters restart"]
     assert 0.3 * usual["plain"] < steered["plain"] < 0.7 * usual["plain"]
 
 

@@ -102,6 +102,7 @@ RESTARTED_VOTERS = Stop(Point.PROMISES, restart=Restart.VOTERS)
             [("kill", "proposer,voter", ":vote"), ("lost", "proposer", ":vote"), ("lost", "learners", ":vote")],
         ),
         (chain(Stop(Point.LEARNED)), [(AWAY, f"author,{ALL}", ":decided"), ("lost", "learners", ":decided")]),
+        (chain(VOTE, Stop(Point.REIGN)), [(AWAY, ALL, ":vote"), (AWAY, f"author,{ALL}", " step:decided")]),
         (chain(Stop(Point.QUORUM, victim=Victim.NEXT_WRITE)), [(CRASH, "author", "before file:")]),
         (LATE_REPLY, [("mute", "bystander", ":vote"), ("deaf", "bystander", ":vote")]),
         (

@@ -73,7 +73,7 @@ def test_program_loses_only_the_variations_that_need_what_it_lacks(limited, lost
 
 
 def test_variations_for_a_stable_leader_need_one():
-    only_with_leader = {"no promise to a leader", "long reign", "first vote is not stored"}
+    only_with_leader = {"no promise to a leader", "long reign", "two reigns", "first vote is not stored"}
     assert offered(program(WITH_LEADER)) - offered(program()) == only_with_leader
 
 
@@ -91,6 +91,9 @@ RENAME = Stop(Point.RENAME)
         ("lag", chain(VOTE, has_lag=True), []),
         ("long reign", chain(VOTE, QUORUM), [chain(VOTE, QUORUM, has_long_reign=True)]),
         ("long reign", chain(QUORUM), []),
+        ("two reigns", chain(VOTE, QUORUM), [chain(VOTE, Stop(Point.REIGN), has_long_reign=True)]),
+        ("two reigns", chain(VOTE), []),
+        ("two reigns", chain(VOTE, NO_PROMISE), []),
         ("late reply", chain(VOTE, VOTE, VOTE), [chain(Stop(Point.VOTE, victim=Victim.LATE_REPLY), VOTE, MUTE_VOTE)]),
         ("late reply", chain(VOTE, VOTE, PROMISES), []),
         ("late reply", chain(VOTE, QUORUM, VOTE), []),
