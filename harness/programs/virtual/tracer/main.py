@@ -15,7 +15,7 @@ import sys
 import time
 import traceback
 from contextlib import suppress
-from functools import partial
+from functools import lru_cache, partial
 from itertools import product
 from multiprocessing.connection import Connection
 from pathlib import Path
@@ -52,6 +52,7 @@ PRELOADED = (
     "harness.programs.servers.specifications.workload",
 )
 MAX_SHARERS = 64
+MAX_KEPT_MODULES = 4096
 STACK_BYTES = 8 << 20
 _EXHAUSTED = {
     errno.EMFILE: "open files; raise the hard limit (ulimit -Hn)",
@@ -181,7 +182,8 @@ def _serve(connection: Connection, heartbeats: int, claim: socket.socket) -> Non
     simulation.breakpoints.java.request_probes = partial(ask_harness, connection)
     simulation.stops.ask_harness = partial(ask_harness, connection)
     simulation.ask_place = partial(ask_harness, connection)
-    simulation.supervisor.compile_python = partial(ask_harness, connection)
+    # All nodes import the same modules, at each of their starts.
+    simulation.supervisor.compile_python = lru_cache(MAX_KEPT_MODULES)(partial(ask_harness, connection))
     gc.enable()
     try:
         answer_requests(connection, channel, simulation)
