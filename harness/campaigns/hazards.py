@@ -18,6 +18,8 @@ from nemesis.strategies.explored import INTERLUDES
 FIRST_PAUSE_RUNS = 3
 LONGEST_PAUSE_RUNS = 48
 SUSPECT_EPISODES = 2
+FLOOD = Symptom("flood", "flood")
+"""It is no finding, but the search avoids it like one."""
 
 
 class _Failure(NamedTuple):

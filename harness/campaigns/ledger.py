@@ -32,6 +32,7 @@ from harness.runs.failure_inbox import FailedRun, Inbox, has_new_symptom
 from harness.runs.workers.interrupt import deferred_interrupts
 from nemesis.search_memory.table.cells import State
 from nemesis.search_memory.table.summary import summarize
+from nemesis.strategies.explored import FLOODED
 from nemesis.tolerance.fault_model import TCP
 lazy from harness.programs.servers.crash_images.scheduling.backlog import LOG, Backlog
 lazy from harness.programs.servers.crash_images.scheduling.job import CrashJob, Outcome
@@ -120,6 +121,8 @@ class Ledger:
         calls = row.calls // CALLS_PER_TRACED_CALL if row.backend == IN_PROCESS else row.calls
         if row.plan.pace:
             explored.add(row.plan.faults, row.states, row.situation_counts, calls)
+            if row.situation_counts.get(FLOODED):
+                self.triage.add_flood(row.plan)
             campaign = explored.progress.campaign
             campaign.owed = self.state.scope.missed_faults if campaign.closings else None
             campaign.has_tcp = TCP in (self.state.scope.transports or ())

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from harness.campaigns.blame import Blame
-from harness.campaigns.hazards import Hazards
+from harness.campaigns.hazards import FLOOD, Hazards
 from harness.campaigns.memory import CampaignMemory
 from harness.campaigns.shrink_budget import Allowance, ShrinkBudget
 from harness.campaigns.store import CampaignStore
@@ -29,6 +29,7 @@ from harness.record.results import Verdict
 from harness.record.safety import is_safety_rule
 from harness.stored.plans import load_plan
 from harness.system_kind import kind_for
+from nemesis.faults import Fault
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import Symptom
 lazy from harness.campaigns.shrink_job import ShrinkJob, Shrunk
@@ -144,6 +145,15 @@ class Triage:
             discard_record(row.directory)
         return is_new
 
+    def add_flood(self, plan: Plan) -> None:
+        """A flood has left this run without a verdict. It hides later bugs as a finding does, and costs more."""
+        self._add_hazard(FLOOD, plan.faults)
+
+    def _add_hazard(self, symptom: Symptom, faults: Sequence[Fault]) -> None:
+        progress = self._memory.search.explored.progress
+        self._hazards.add(symptom, faults, progress.runs)
+        progress.campaign.avoided = self._hazards.avoided()
+
     def _steer_away(self, member: Member[FailedTask], plan: Plan, attempt: Attempt) -> None:
         symptom = member.failure.symptom
         if kind_for(plan).may_get_storms(plan):
@@ -151,10 +161,8 @@ class Triage:
             self._memory.blame(self._blame.failures_by_feature())
         if plan.pace:
             failed = FailedRun(plan, attempt.showing(symptom) or attempt)
-            progress = self._memory.search.explored.progress
             faults = [plan.faults[index] for index in failed.suspects if failed.begun[index].landed]
-            self._hazards.add(symptom, faults, progress.runs)
-            progress.campaign.avoided = self._hazards.avoided()
+            self._add_hazard(symptom, faults)
 
     def _members(self, run: FailedTask, plan: Plan, attempt: Attempt) -> list[Member[FailedTask]]:
         """The run's failures, those of safety first.

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from harness.record.scope import Scope
 from harness.text.lists import joined
 from harness.text.plurals import count
-from nemesis.strategies.explored import HINDERED, LAGS, skips_after
+from nemesis.strategies.explored import FLOODED, HINDERED, LAGS, skips_after
 
 ADOPTED = "instances where a rival proposer had to adopt a value"
 DIFFERENT_REPORTS = "instances where the promises reported different values"
@@ -80,7 +80,7 @@ _OF_SNAPSHOTS = {
     DISTURBED_SKIPS: "a fault came while such a learner caught up",
 }
 _NAMES = frozenset(
-    {*_OF_VOTES, *_OF_LEARNERS, *_OF_SNAPSHOTS, *map(skips_after, LAGS), REPLACED_FILES, RESTARTS, HINDERED}
+    {*_OF_VOTES, *_OF_LEARNERS, *_OF_SNAPSHOTS, *map(skips_after, LAGS), REPLACED_FILES, RESTARTS, HINDERED, FLOODED}
 )
 
 Counts = Mapping[str, int]

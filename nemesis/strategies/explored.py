@@ -34,7 +34,8 @@ MAX_CHAINS = 10_000
 LAGS = (32, 128, 512)
 """The lengths of the lags that a search tries, in instances."""
 HINDERED = "runs in which few values were learned"
-"""The name of a count in ``Progress.situations``, which is present only if it is above 0."""
+FLOODED = "runs that a flood of messages has ended"
+"""The names of two counts in ``Progress.situations``, which are present only if they are above 0."""
 KILL_FOR_GOOD = "kill for good"
 
 

@@ -189,6 +189,7 @@ class VirtualBackend:
         self.release_processes = self._devices.stop_interfering
 
         self.links_so_far = simulation.network.links.so_far
+        self.space_repeats = simulation.network.space_repeats
         self.network = simulation.traffic
         self.sites_seen = simulation.sites_seen
         self.steps_seen = simulation.steps_seen

@@ -86,6 +86,7 @@ class RemoteNetwork(Remote["Network"]):
         self.links = RemoteLinks(send, "network.links.")
 
     configure = Forwarded(lambda: Network.configure)
+    space_repeats = Forwarded(lambda: Network.space_repeats)
     remove_links = Forwarded(lambda: Network.remove_links)
 
 

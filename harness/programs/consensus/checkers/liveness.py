@@ -703,7 +703,7 @@ def _with_advice(
     advised = []
     if liveness.agents.lock_waits():  # no patience would help
         advice = ""
-    advice += stall_advice.about_forming(case)
+    advice += stall_advice.about_flood(case) + stall_advice.about_forming(case)
     for violation in map(liveness.agents.with_lock_waits, violations):
         waiver = liveness.how_to_waive(GAPS if violation.rule == GAP_RULE else check)
         advised.append(replace(violation, sentence=f"{violation.sentence}{advice}. To accept this, {waiver}"))

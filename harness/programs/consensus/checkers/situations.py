@@ -12,6 +12,7 @@ from harness.checkers.recording import InjectedFault, Recording
 from harness.programs.checks.facts import node_of, note
 from harness.programs.consensus.checkers.ballot_order import Ballot, Reading, readings
 from harness.programs.consensus.checkers.ballot_owners import proposers_of
+from harness.programs.consensus.checkers.flood_notes import UNCALMED_NOTE
 from harness.programs.consensus.checkers.mistake_opportunities import Electorate, Observed, count_exposures
 from harness.programs.consensus.checkers.printed_record import ConsensusRecord, Step, record_of
 from harness.programs.consensus.checkers.reached_states import reached_states
@@ -29,7 +30,7 @@ from harness.record.periods import Period
 from harness.record.rows import NO_NODE
 from nemesis.faults import Trait, has_trait
 from nemesis.plan import MILLISECOND
-from nemesis.strategies.explored import HINDERED
+from nemesis.strategies.explored import FLOODED, HINDERED
 from nemesis.targets import majority_size
 
 IN_FLIGHT_NS = 50 * MILLISECOND
@@ -51,6 +52,8 @@ def counts(case: Case) -> dict[str, dict[str, int]]:
         reached[situations.RESTARTS] = restarts
     if is_hindered(case):
         reached[HINDERED] = 1
+    if case.notes(UNCALMED_NOTE):
+        reached[FLOODED] = 1
     if not record.declared.accepted:
         return {"reached": reached}
     reached |= _of_votes(record, election) | _suspicious_steps(case)

@@ -9,6 +9,7 @@ from harness.checkers.case import Case
 from harness.checkers.recording import Recording
 from harness.programs.checks.facts import note
 from harness.programs.consensus.checkers.crashed_agents import ALIVE_NOTE
+from harness.programs.consensus.checkers.flood_notes import SPACED_NOTE
 from harness.programs.consensus.checkers.printed_record import ConsensusRecord, record_of
 from harness.text.lists import joined
 from harness.text.times import planned_span, span
@@ -50,6 +51,17 @@ def about_restarts(case: Case) -> str:
                 "max_down to how many may be down or recovering at once"
             )
     return ""
+
+
+def about_flood(case: Case) -> str:
+    """Only if a flood has outlasted the faults; see ``running/floods.py``."""
+    flood = note(case, SPACED_NOTE)
+    if not flood:
+        return ""
+    return (
+        f". The nodes flooded each other with {flood['messages']:,} messages in {span(flood['duration_ns'])}, so look "
+        f"for a reply that always causes another request; from then on, equal datagrams came {span(flood['gap_ns'])} apart"
+    )
 
 
 def about_forming(case: Case) -> str:

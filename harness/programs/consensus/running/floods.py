@@ -1,8 +1,9 @@
 """Keeps a *flood* from using up a search: the nodes answer each other as fast as they can, and learn little.
 
 Late or duplicated messages can start one, if each reply causes another request. It hardly lets virtual time pass, so
-no limit on time ends it. A flood ends the faults. If it goes on without them, the run ends without a verdict on
-recovery. A livelock that is cheap enough to watch for the whole recovery time is no flood, and fails as a stall.
+no limit on time ends it. A flood ends the faults. If it goes on without them, repeated datagrams are spaced out
+(``virtual/network/repeats.py``). If even that does not calm it, the run ends without a verdict on recovery.
+A livelock that is cheap enough to watch for the whole recovery time is no flood, and fails as a stall.
 """
 
 from collections.abc import Callable
@@ -14,6 +15,7 @@ UNAFFORDABLE_CALLS = 1_000_000
 CALLS_UNDER_FAULTS = 10_000
 CALLS_AFTER_FAULTS = 40_000
 """So many pass without a decision before it counts as a flood. The second is the cost of a long run."""
+CALLS_BEFORE_SPACING = 10_000
 CALLS_PER_DECISION = 500
 """After the faults, a learner's line excuses only so many. A growing flood may still decide a value now and then."""
 

@@ -16,6 +16,7 @@ from harness.host import procfs
 from harness.programs.consensus.checkers import acknowledged
 from harness.programs.consensus.checkers.busiest_writer import WRITES_NOTE
 from harness.programs.consensus.checkers.crashed_agents import ALIVE_NOTE
+from harness.programs.consensus.checkers.flood_notes import SPACED_NOTE, UNCALMED_NOTE
 from harness.programs.consensus.checkers.liveness import TOO_COSTLY_NOTE, Liveness, probing_ns
 from harness.programs.consensus.checkers.printed_record import REDIRECTED_NOTE, record_of
 from harness.programs.consensus.checkers.quiet_periods import TCP_NOTE
@@ -25,14 +26,17 @@ from harness.programs.consensus.running.agent_directory import FollowsPipes, Obs
 from harness.programs.consensus.running.early_violation import EarlyViolation
 from harness.programs.consensus.running.floods import (
     CALLS_AFTER_FAULTS,
+    CALLS_BEFORE_SPACING,
     CALLS_PER_DECISION,
     CALLS_UNDER_FAULTS,
     FLOOD_NOTE,
+    Flood,
     Floods,
     Traffic,
 )
 from harness.programs.consensus.running.members import Members
 from harness.programs.consensus.running.overtime import Overtime
+from harness.programs.consensus.strategy.time_scale import TimeScale
 from harness.programs.consensus.system import CATCH_UP, NOTE, PROGRESS, Declaration, load_hook
 from harness.programs.consensus.trial import pace
 from harness.record.rows import FaultEvent
@@ -47,7 +51,7 @@ from harness.systems.system import System
 from harness.text.times import span
 from nemesis.faults import KINDS, Fault, Trait, has_trait
 from nemesis.faults.children import children_of
-from nemesis.plan import MILLISECOND, SECOND, Plan, members
+from nemesis.plan import MILLISECOND, SECOND, Pace, Plan, members
 from nemesis.recovery.deadline import Deadline
 from nemesis.scheduling.agent_faults import may_mean_agents
 from nemesis.scheduling.chained_scheduler import GRID_NS
@@ -71,6 +75,7 @@ class CountsCalls(Protocol):
     marked_messages: int
     lull: Callable[[], Lull | None]
     skipped_poll_ns: int
+    space_repeats: Callable[[int], None]
 
     def calls_so_far(self) -> int: ...
 
@@ -130,6 +135,8 @@ class LogWatch:
         self._overtime = Overtime(run, self.case)
         self._marked_messages = 0
         self._is_flooded = False
+        self._may_space_repeats = "drop" in self.model.kinds
+        """A program that must survive loss cannot depend on how many equal datagrams arrive."""
         if run.is_deterministic and run.plan.pace and run.plan.virtual.max_calls:
             run.step_listeners.append(self._look_for_flood)
         self._polled_grid = 0
@@ -283,6 +290,10 @@ class LogWatch:
         self._marked_messages = messages
         has_healed = run.phase == "settle"
         traffic = Traffic(self._backend.now_ns(), messages, self._load_calls())
+        if has_healed and self._may_space_repeats:
+            if flood := self._floods.observe(traffic, CALLS_BEFORE_SPACING, CALLS_PER_DECISION):
+                self._space_repeats(flood)
+            return
         if has_healed:
             flood = self._floods.observe(traffic, CALLS_AFTER_FAULTS, CALLS_PER_DECISION)
         else:
@@ -293,11 +304,18 @@ class LogWatch:
         run.note(FLOOD_NOTE, (), flood._asdict())
         if has_healed:
             self.early_violation.leave_if_failed()  # a run that has reached a limit reports no violation
+            run.note(UNCALMED_NOTE, (), {})
             raise LimitReached(
                 f"after the faults, the nodes sent each other {flood.messages:,} messages in {span(flood.duration_ns)} "
                 "and hardly learned. That may be a livelock, but it costs too much to simulate until recovery_s; "
                 "to wait anyway, set virtual.max_calls to 0 in the run's plan"
             )
+
+    def _space_repeats(self, flood: Flood) -> None:
+        self._may_space_repeats = False
+        gap_ns = TimeScale(self._run.plan.pace or Pace()).slowest_link_ns
+        cast(CountsCalls, self._backend).space_repeats(gap_ns)
+        self._run.note(SPACED_NOTE, (), flood._asdict() | {"gap_ns": gap_ns})
 
     def _count_decisions(self) -> int:
         with self._run.watchdog.paused():

@@ -50,12 +50,17 @@ class TimeScale:
         return PATIENCE_UNITS * self.unit_ns
 
     @property
+    def slowest_link_ns(self) -> int:
+        """Slower links would make the program miss its own timeouts."""
+        return self.unit_ns // REACTIONS_PER_UNIT
+
+    @property
     def reaction_ns(self) -> int:
         """Each message takes at least this long, so that a leader's own vote comes first.
 
-        A longer measured reaction is the program's timer. Links that slow would make it miss its own timeouts.
+        A longer measured reaction is the program's timer.
         """
-        return max(LEAST_REACTION_NS, min(self.pace.reaction_ns, self.unit_ns // REACTIONS_PER_UNIT))
+        return max(LEAST_REACTION_NS, min(self.pace.reaction_ns, self.slowest_link_ns))
 
     @property
     def spread_ns(self) -> int:

@@ -27,6 +27,7 @@ from harness.programs.virtual.network.contacts import ContactLog
 from harness.programs.virtual.network.failed_calls import FailedCalls
 from harness.programs.virtual.network.localhost import SharedLocalhost
 from harness.programs.virtual.network.multicast import is_group
+from harness.programs.virtual.network.repeats import RepeatSpacing
 from harness.programs.virtual.network.severing import Severing
 from harness.programs.virtual.network.socket_options import Key, Options
 from harness.programs.virtual.network.withholding import Withholding
@@ -153,6 +154,7 @@ class Network:
         """The active faults that withhold messages, each with their receiver."""
         self.severings: dict[Severing, Machine] = {}
         """Likewise, those that wait to break a connection."""
+        self.repeat_spacing: RepeatSpacing | None = None
         self.new_tap: Callable[[Any, bool], Any] = lambda sock, is_accepted: None
         """Returns the ``taps.Tap`` of a new TCP socket, or None."""
         self.contacts = ContactLog()
@@ -184,6 +186,10 @@ class Network:
             self.jitter_ns = _TYPICAL_JITTER_NS
         for sock in self.sockets:
             sock.option_changed()
+
+    def space_repeats(self, gap_ns: int) -> None:
+        """For the datagrams between nodes, from now on."""
+        self.repeat_spacing = RepeatSpacing(gap_ns)
 
     def route(self, source: Machine, ip: str) -> Machine:
         """Return the machine that a packet from ``source`` to ``ip`` reaches. Raises OSError if there is none."""

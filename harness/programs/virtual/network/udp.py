@@ -197,6 +197,9 @@ class UdpSocket(InetSocket):
         target = link.target
         now_ns = machine.scheduler.now
         delays = link.delays()
+        spacing = self.network.repeat_spacing
+        if spacing is not None and machine.is_node and target.is_node:
+            delays = spacing.delays((link, path.source, path.address, data), now_ns, delays)
         observed = 0 if machine.observer is None else machine.observer.sent_datagram(thread, target, data)
         arrives_ns = now_ns + min(delays) if delays else None
         row = link.record(now_ns, arrives_ns, data, UDP)

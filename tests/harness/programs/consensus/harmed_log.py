@@ -2,6 +2,8 @@
 
 The harm begins at the third entry. "elects for N s" refuses all values until then, and "silent" prints nothing.
 "floods for N hops" bounces messages between two nodes, and refuses all values meanwhile.
+"floods if overtaken" does so for ever, once a node has received an older log after a newer one.
+"repeats for N s" does the same with messages that are all equal.
 "drops N values" takes that many without deciding them.
 """
 
@@ -41,6 +43,13 @@ def show(instance):
             print("AssertionError: a thread has died", flush=True)
 
 
+def flood(hops):
+    """Returns the number of its messages. No two are equal."""
+    for number in range(BOUNCING_MESSAGES):
+        sock.sendto(f"bounce {hops} {number}".encode(), (others[-1], 7000))
+    return BOUNCING_MESSAGES
+
+
 def is_refusing():
     has_stalled = harm == "stalls" and len(log) > 3
     return me != first or has_stalled or bouncing or time.monotonic() < elected_s
@@ -61,18 +70,28 @@ while True:
         assert harm != "crashes at the first value"
         log += words
         sock.sendto(b"ok", sender)
-        if harm.startswith("floods") and len(log) == 4:
-            bouncing = BOUNCING_MESSAGES
-            for _ in range(bouncing):
-                sock.sendto(f"bounce {harm.split()[2]}".encode(), (others[-1], 7000))
+        if harm.startswith("floods for") and len(log) == 4:
+            bouncing = flood(hops=int(harm.split()[2]))
+        if harm.startswith("repeats") and len(log) == 4:
+            elected_s = time.monotonic() + int(harm.split()[2])
+            for _ in range(BOUNCING_MESSAGES):
+                sock.sendto(b"again", (others[-1], 7000))
+    elif kind == "overtaken" and not bouncing:
+        bouncing = flood(hops=10**9)
+    elif kind == "again":
+        if me != first or time.monotonic() < elected_s:
+            sock.sendto(message, sender)
+        continue
     elif kind == "bounce":
         if hops := int(words[0]):
-            sock.sendto(f"bounce {hops - 1}".encode(), sender)
+            sock.sendto(f"bounce {hops - 1} {words[1]}".encode(), sender)
         else:
             bouncing -= 1
         continue
     elif kind == "log" and len(words) > len(log):
         log = words
+    elif kind == "log" and len(words) < len(log) and harm == "floods if overtaken":
+        sock.sendto(b"overtaken", sender)
     if me == first:
         for node in others:
             sock.sendto(" ".join(["log", *log]).encode(), (node, 7000))

@@ -23,6 +23,7 @@ class Client:
 class Log(Consensus):
     nodes = 3
     recovery_s = {recovery_s}
+    excluded_faults = {excluded!r}
     learned = r"learned (?P<instance>\d+) (?P<value>.*)"
     no_op = "no-op"
 
@@ -37,8 +38,9 @@ LOADS = {
 }
 
 
-def harmed_system(folder, harm, load, recovery_s):
+def harmed_system(folder, harm, load, recovery_s, excluded=()):
     program = str(Path(__file__).with_name("harmed_log.py"))
     path = folder / "log.py"
-    path.write_text(SYSTEM.format(program=program, harm=harm, load=LOADS[load], recovery_s=recovery_s))
+    text = SYSTEM.format(program=program, harm=harm, load=LOADS[load], recovery_s=recovery_s, excluded=excluded)
+    path.write_text(text)
     return str(path)

@@ -1,15 +1,18 @@
 """A run of a search spends no time once its verdict is known."""
 
 import json
+from pathlib import Path
 
 import pytest
 
 import harness
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.checkers.case import Case
+from harness.programs.consensus.checkers.flood_notes import SPACED_NOTE
 from harness.programs.consensus.running.floods import FLOOD_NOTE
 from harness.record.rows import RecordedRun
 from nemesis.plan import MILLISECOND, SECOND
+from nemesis.strategies.explored import FLOODED
 from tests.harness.programs.consensus.harmed_system import LOADS, harmed_system
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")]
@@ -100,6 +103,30 @@ def test_passing_flood_ends_only_the_faults_and_replays(tmp_path):
     assert result.verdict == "PASS", result.results.sentence
     assert len(case.notes(FLOOD_NOTE)) == 1
     assert harness.replay(result.directory).exact
+
+
+@pytest.mark.nightly_except("in-process")
+@pytest.mark.parametrize("backend", ["in-process", "virtual"])
+def test_endless_flood_of_repeats_is_a_stall_and_replays(tmp_path, backend):
+    result, _ = run_log(tmp_path, "repeats for 999999999 s", "submit", 60, backend, max_calls=40_000)
+    assert result.violations[0].rule == "progress/stalled"
+    assert "flooded each other" in result.violations[0].sentence
+    assert harness.replay(result.directory).exact
+
+
+def test_flood_of_repeats_that_a_timer_ends_passes(tmp_path):
+    result, case = run_log(tmp_path, f"repeats for {RECOVERY_S // 2} s", "submit", 60, "in-process", max_calls=40_000)
+    assert result.verdict == "PASS", result.results.sentence
+    assert case.notes(SPACED_NOTE)
+
+
+def test_search_steers_away_from_a_flood_that_has_left_a_run_without_a_verdict(tmp_path):
+    system = harmed_system(tmp_path, "floods if overtaken", "submit", RECOVERY_S, excluded=("kill", "power"))
+    campaign = harness.simulate(system, runs=2, seed=0, jobs=1, store=tmp_path / "store")
+    search = json.loads(Path(campaign.directory, "search.json").read_text())
+    progress = search["explored"]["progress"]
+    assert progress["situations"][FLOODED]
+    assert progress["campaign"]["avoided"]
 
 
 def test_shortened_run_replays(tmp_path):
