@@ -8,7 +8,15 @@ import msgspec
 import pytest
 
 from harness.programs.consensus.planning import AIMS
-from harness.programs.consensus.strategy.agenda import MAX_STEERING, PAIRS, PAIRS_SHARE, PLAIN, PLAIN_SHARE, Agenda
+from harness.programs.consensus.strategy.agenda import (
+    MAX_STEERING,
+    PAIRS,
+    PAIRS_SHARE,
+    PLAIN,
+    PLAIN_SHARE,
+    Agenda,
+    family_of,
+)
 from harness.programs.consensus.strategy.chains import MAX_STOPS, Chain, Point, Restart, Stop, plain_chains
 from harness.programs.consensus.strategy.program import Printed, Program
 from harness.programs.consensus.strategy.time_scale import TimeScale
@@ -183,3 +191,13 @@ def test_only_the_first_episode_to_reach_a_state_is_credited():
     assert explored.progress.yields[second].new_states == 1
     assert 0 < explored.progress.yields[first].new_states < 1
     assert explored.progress.situations == {"situation": 3}
+
+
+def test_chain_belongs_to_the_first_family_that_has_it():
+    program = Program(THREE_REPLICAS, SCALE, ALL_STEPS)
+    plain = next(iter(plain_chains(ALL_STEPS)))
+    variation = next(one for one in variations_for(program) if any(one.of(plain)))
+    varied, _ = next(iter(variation.of(plain)))
+    assert family_of(program, str(plain)) == PLAIN
+    assert family_of(program, str(varied)) == variation.name
+    assert family_of(program, f"{plain}, with unknown variations") == PAIRS

@@ -8,11 +8,12 @@ from msgspec.structs import replace
 from harness.programs.consensus.strategy.chain_faults import episode_faults
 from harness.programs.consensus.strategy.chains import Company, Ending, Point, Restart, Stop, Victim, Way, plain_chains
 from harness.programs.consensus.strategy.program import Printed
+from harness.programs.consensus.strategy.stage_faults import late_messages
 from nemesis.draws import stream
 from nemesis.faults.fault import LONGEST_NS
 from nemesis.plan import SECOND
 from nemesis.tolerance.fault_model import USUAL_KINDS
-from tests.harness.programs.consensus.strategy.test_search import ALL_STEPS, WITH_LEADER
+from tests.harness.programs.consensus.strategy.test_search import ALL_STEPS, THREE_REPLICAS, WITH_LEADER
 from tests.harness.programs.consensus.strategy.test_variations import (
     MUTE_VOTE,
     NO_PROMISE,
@@ -400,3 +401,11 @@ def test_restart_of_all_nodes_begins_at_the_first_replaced_file():
 def test_without_printed_votes_a_stop_at_a_decision_waits_for_a_new_one():
     *_, last = faults_of(chain(Stop(Point.LEARNED)), of=program(Printed()))
     assert last.trigger == "step:decided"
+
+
+@pytest.mark.parametrize(
+    ("kinds", "expected"), [({"reorder", "delay"}, ("reorder", SECOND)), ({"delay"}, ("delay", SECOND // 2))]
+)
+def test_late_messages_are_only_delayed_if_they_may_not_be_reordered(kinds, expected):
+    model = replace(THREE_REPLICAS, kinds=frozenset(kinds))
+    assert [(fault.kind, fault.params["jitter_ns"]) for fault in late_messages(model, 0.5, SECOND)] == [expected]
