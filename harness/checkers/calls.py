@@ -1,7 +1,7 @@
 """Pair the invocations and completions of a recorded history into calls."""
 
 from collections.abc import Sequence
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 import msgspec
 
@@ -48,27 +48,38 @@ class Call(msgspec.Struct, gc=False):
         return {name: getattr(self, name) for name in names} | {"value": value}
 
 
-def pair(operations: Sequence[Operation]) -> tuple[dict[OperationName, Call], list[str]]:
+class Mismatch(NamedTuple):
+    """An event of the history that does not fit the earlier ones."""
+
+    sentence: str
+    event: Operation
+    calls: tuple[Call, ...]
+    """The calls that it concerns, in the order of their invocations."""
+
+
+def pair(operations: Sequence[Operation]) -> tuple[dict[OperationName, Call], list[Mismatch]]:
     """Pair events into calls. Returns (process, seq) -> call, in order of invocation, and the problems found."""
     calls: dict[OperationName, Call] = {}
     # `in_flight` holds each process's latest open invocation. `overtaken` holds older invocations that are still open.
     in_flight: dict[int, Call] = {}
     overtaken: dict[OperationName, Call] = {}
-    problems: list[str] = []
+    problems: list[Mismatch] = []
     for index, op in enumerate(operations):
         process = op.process
         seq = op.seq
         if op.type == "invoke":
             call = Call(index, process, seq, op.f, op.key, op.value, op.time_ns, op.intended_ns or op.time_ns)
             if calls.setdefault((process, seq), call) is not call:
-                problems.append(f"history: {_operation_name(op)} is invoked twice")
+                sentence = f"history: {_operation_name(op)} is invoked twice"
+                problems.append(Mismatch(sentence, op, (calls[process, seq], call)))
                 continue
             if process in in_flight:
                 other = in_flight[process]
                 overtaken[process, other.seq] = other
-                problems.append(
+                sentence = (
                     f"history: client {client_name(process)} invokes operation {seq} while {other.seq} is in flight"
                 )
+                problems.append(Mismatch(sentence, op, (other, call)))
             in_flight[process] = call
             continue
         opened = in_flight.pop(process, None)
@@ -77,10 +88,13 @@ def pair(operations: Sequence[Operation]) -> tuple[dict[OperationName, Call], li
                 overtaken[process, opened.seq] = opened
             opened = overtaken.pop((process, seq), None)
             if opened is None:
-                problems.append(f"history: {_operation_name(op)} completes but was not in flight")
+                earlier = (calls[process, seq],) if (process, seq) in calls else ()
+                problems.append(
+                    Mismatch(f"history: {_operation_name(op)} completes but was not in flight", op, earlier)
+                )
                 continue
         if op.time_ns < opened.call_ns:
-            problems.append(f"history: {_operation_name(op)} completes before its invocation")
+            problems.append(Mismatch(f"history: {_operation_name(op)} completes before its invocation", op, (opened,)))
         opened.type = op.type
         opened.result = op.value
         opened.applied = op.applied

@@ -3,7 +3,7 @@
 from typing import Any
 
 from harness.checkers.agreed_log import Entry
-from harness.checkers.calls import Call
+from harness.checkers.calls import Call, Mismatch
 from harness.checkers.case import Case, rule_of_problem
 from harness.record.results import Violation
 
@@ -22,9 +22,22 @@ def about_entry(rule: str, entry: Entry, what: str, **more: Any) -> Violation:
 
 
 def problems_as_violations(case: Case) -> list[Violation]:
-    """A simulated run cannot lose records, so there every problem of the record is a violation."""
-    return [
-        Violation(rule_of_problem(part, problem), problem)
-        for part, problems in case.problems.items()
-        for problem in problems
-    ]
+    """A simulated run cannot lose records, so there every problem of the record is a violation.
+
+    A part that is missing has no time or node of its own, so it is about all nodes at the end of the run.
+    """
+    violations = [_about_mismatch(mismatch) for mismatch in case.mismatches]
+    reported = {violation.sentence for violation in violations}
+    names = tuple(case.roster.names)
+    for part, problems in case.problems.items():
+        others = [problem for problem in problems if problem not in reported]
+        violations += [
+            Violation(rule_of_problem(part, problem), problem, case.ended_ns, agents=names) for problem in others
+        ]
+    return violations
+
+
+def _about_mismatch(mismatch: Mismatch) -> Violation:
+    rule = rule_of_problem("history", mismatch.sentence)
+    operations = tuple(call.as_dict() for call in mismatch.calls)
+    return Violation(rule, mismatch.sentence, mismatch.event.time_ns, operations=operations)

@@ -11,6 +11,7 @@ each step, the messages and log records, and the agents' memory. Ordinary runs p
     waits.py           what an agent waits for, read from its memory
     recorded_steps.py  what the trace alone shows of a broken rule
     recorded_stall.py  what the trace alone shows of a lack of progress
+    recorded_calls.py  what the history shows of a client's own mistake
     recorded_crash.py  the traceback in the log of a real process
 
 These observe and describe a replay:

@@ -13,6 +13,7 @@ from harness.failures.reproducing.runner import HANG_S
 from harness.host.time_limit import Hang, time_limit
 from harness.paxos.explaining.account import Account
 from harness.paxos.explaining.journal import Action, Journal
+from harness.paxos.explaining.recorded_calls import is_about_calls, recorded_calls
 from harness.paxos.explaining.recorded_crash import recorded_crash
 from harness.paxos.explaining.recorded_stall import recorded_stall, what_lost_it, who_is_stuck
 from harness.paxos.explaining.recorded_steps import (
@@ -59,7 +60,9 @@ def explain_paxos(
     model = load(run)
     digest = read_environment(run).get("digest")
     notes: list[str] = []
-    replayed = _try_replay(plan, violation, model.started_ns if digest else 0, progress, notes)
+    replayed = None
+    if not is_about_calls(violation):
+        replayed = _try_replay(plan, violation, model.started_ns if digest else 0, progress, notes)
     if replayed is not None and replayed.digest == digest and replayed.cause is not None:
         account = _from_replay(plan, model, violation, replayed, notes)
     else:
@@ -150,6 +153,8 @@ def _stacks_before(step: Action | None, journal: Journal, zero_ns: int) -> Stack
 
 
 def _from_record(model: RunModel, violation: Violation, notes: list[str]) -> Account:
+    if is_about_calls(violation):
+        return recorded_calls(model, violation)
     if is_stall(violation):
         account = recorded_stall(model, violation)
         account.events[:0] = recorded_faults(model, run_time(model, violation.time_ns))

@@ -27,13 +27,14 @@ def test_each_completion_is_paired_with_its_invocation() -> None:
 def test_overlapping_invocations_of_one_client_are_reported_and_both_paired() -> None:
     calls, problems = pair([asked(1, 1, 1), asked(1, 2, 2), answered(1, 1, 3), answered(1, 2, 4)])
     assert [call.ret_ns for call in calls.values()] == [3, 4]
-    assert problems == ["history: client 1 invokes operation 2 while 1 is in flight"]
+    assert [problem.sentence for problem in problems] == ["history: client 1 invokes operation 2 while 1 is in flight"]
 
 
 def test_unpairable_events_are_reported() -> None:
     calls, problems = pair([asked(1, 1, 5), asked(1, 1, 6), answered(1, 2, 7), answered(1, 1, 4)])
     assert calls[1, 1].ret_ns == 4
-    assert problems == [
+    assert [problem.event.time_ns for problem in problems] == [6, 7, 4]
+    assert [problem.sentence for problem in problems] == [
         "history: operation 1 of client 1 is invoked twice",
         "history: operation 2 of client 1 completes but was not in flight",
         "history: operation 1 of client 1 completes before its invocation",

@@ -195,3 +195,33 @@ def test_probes_do_not_change_the_run(strategy):
     plan = generate(strategy, 3, Frame(duration_ns=400 * MILLISECOND, workload=Workload(clients=3, rate=100.0)))
     _, digest = observe(plan, until_ns=plan.duration_ns + 10 * MILLISECOND, turns=range(0, 100_000, 50))
     assert digest == simulate(plan).digest
+
+
+@pytest.mark.slow
+def test_reused_sequence_number_shows_both_invocations(tmp_path):
+    plan = replace(plan_with("SILENT"), duration_ns=600 * MILLISECOND, mutant=plant_of("C21"))
+    write_simulated_run(plan, tmp_path)
+
+    explanation = explain_paxos(
+        plan, tmp_path, Symptom("client/seq-reused", "client/seq-reused"), tmp_path, lambda _: None
+    )
+
+    first, second = [event for event in explanation.events if " invokes " in event.text]
+    [mistake] = [event for event in explanation.events if event.is_key]
+    assert first.text.endswith("as operation 1")
+    assert second.text.endswith("as operation 1")
+    assert first.time_ns < second.time_ns == mistake.time_ns
+
+
+@pytest.mark.slow
+def test_incomplete_record_of_a_simulated_run_shows_the_last_steps(tmp_path):
+    plan = replace(plan_with("SILENT"), mutant=None)
+    write_simulated_run(plan, tmp_path)
+    for log in tmp_path.glob("decided/r0.*"):
+        log.unlink()
+    CliRunner().invoke(torture, ["check", str(tmp_path)])
+
+    explanation = explained(plan, tmp_path)
+
+    assert explanation.rule == "record/decided"
+    assert explanation.events
