@@ -201,6 +201,18 @@ def test_consensus_plan_fails_in_the_same_way(torture):
 
 @pytest.mark.slow
 @needs_virtual_time
+@stored_by("070f097c")
+@pytest.mark.parametrize("run", [CONSENSUS_RUN, EPISODES_RUN])
+def test_consensus_run_that_passed_under_the_tracer_passes_there_again(run, stored, torture, read):
+    assert read_results(stored / run).verdict == "PASS"
+    assert "PASS" in (stored / read("report", run)["report"]).read_text()
+    torture("replay", run)
+    replayed = read_results(stored / run / "replay")
+    assert (replayed.backend, replayed.verdict) == ("virtual", "PASS")
+
+
+@pytest.mark.slow
+@needs_virtual_time
 @older_ones_at_night
 @stored_by("ddf44876", "b5b8071f", "25add78d", "070f097c")
 def test_consensus_campaign_gets_a_report_and_continues(stored, torture, read):
