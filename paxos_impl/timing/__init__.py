@@ -15,6 +15,7 @@ With adaptive timing, each kind of recovery traffic has a budget:
 * pre-votes, long promises, catch-up: They are repeated less often while they do not succeed.
 * pre-votes, Prepares, pace reports: A peer that answers late gets one of each in two round trips, or per election timeout.
 * on a link that carries fewer messages than heartbeats: one request at a time, and little else (``slow_links.py``).
+* on a link that heartbeats nearly fill: one open slot, and one heartbeat or repeated proposal at a time (``full_link.py``).
 * heartbeats to separate learners: While clients wait for them, they get only half, which leaves room for missing values.
 * retried commands, with separate roles: A chosen command is proposed again only after a learner has applied it, or when
   all learners have been silent for ten election timeouts.

@@ -24,8 +24,9 @@ class AdaptiveProposals(Mechanism, ProposalTiming):
         context.timer_handlers["overdue"] = self.on_votes_overdue
 
     def has_room(self, bytes_in_flight: int) -> bool:
-        """On slow links, commands wait for the open slot, so that the next Accept carries them all."""
-        if self.slots.proposals and self.delays.slow_links.are_needed():
+        """On slow or full links, commands wait for the open slot, so that the next Accept carries them all."""
+        links = self.delays.slow_links
+        if self.slots.proposals and (links.are_needed() or links.are_full()):
             return False
         if bytes_in_flight < self.flight_bytes:
             return True

@@ -13,6 +13,8 @@ from paxos_impl.timing.views import ProcessView, ProposerView
 
 RETRY_TIMEOUTS = 3
 """For this many election timeouts after a client has repeated a command, it counts as still waiting."""
+SILENT_HEARTBEATS = 2
+"""If no quorum has answered for this many heartbeat intervals, heartbeats and reports take turns at going first."""
 LEFT_OUT_SHARE = 0.5
 """Separate learners do not get this share of the heartbeats while clients wait for them."""
 
@@ -73,21 +75,35 @@ class AdaptiveProposer(Mechanism, ProposerTiming):
     def on_leading(self, phase_1_ns: int) -> None:
         self.round_trips.note_phase_1(phase_1_ns)
         self.takeover.on_leading()
+        if self.takeover.takeovers:
+            self.delays.slow_links.watch()  # the old leader may have been slow because all links are full
 
     # -- heartbeats ---------------------------------------------------------------------------------------------------
 
     def on_heartbeat_due(self) -> None:
-        """Heartbeats must not fill a slow link. If their answers take over an election timeout, there are two in one."""
+        """Heartbeats must not fill a link. If it is full, or answers take over an election timeout, there are two in one."""
         self.round_trips.ticks += 1
         if self.are_learners_late():
             self.delays.slow_links.watch()
         timeout_ns = self.config.election_timeout_ns
-        interval_ns = timeout_ns // 2 if self.round_trips.latest_ns > timeout_ns else 0
+        are_links_full = self.delays.slow_links.are_full()
+        needs_room = are_links_full or self.round_trips.latest_ns > timeout_ns
+        interval_ns = timeout_ns // 2 if needs_room else 0
         if self.context.now_ns - self.heartbeat_sent_ns >= interval_ns:
             self.heartbeat_sent_ns = self.context.now_ns
             self.send_timed_heartbeat()
-        else:
-            self.proposer.set_heartbeat_timer()
+            return
+        self.proposer.set_heartbeat_timer()
+        if are_links_full:
+            self.use_pause(until_ns=self.heartbeat_sent_ns + interval_ns)
+
+    def use_pause(self, until_ns: int) -> None:
+        """A lost Accept takes a heartbeat's place. While answers are late, the last place stays free to drain the queue."""
+        is_last_place = until_ns - self.context.now_ns <= self.config.heartbeat_ns
+        if is_last_place and self.round_trips.lateness_ns():
+            return
+        if self.proposals.resends.note_heartbeat_left_out(self.round_trips.latest_ns):
+            self.proposer.repeat_accepts()
 
     def are_learners_late(self) -> bool:
         """Heartbeats and their answers may be crowding out a learner's request for a missing value."""
@@ -111,11 +127,22 @@ class AdaptiveProposer(Mechanism, ProposerTiming):
         beat = proposer.followers.beat + 1
         self.round_trips.begin(beat, proposer.heartbeat_due_ns)
         has_backlog = self.proposals.held_back_slot > self.slots.commit or self.local.is_saving_large_state()
-        self.takeover.report(beat, self.slots.commit, has_backlog)
-        proposer.send_heartbeat()
+        if self.is_heartbeat_first(beat):
+            proposer.send_heartbeat()
+            self.takeover.report(beat, self.slots.commit, has_backlog)
+        else:
+            self.takeover.report(beat, self.slots.commit, has_backlog)
+            proposer.send_heartbeat()
         self.round_trips.check_links(proposer.followers.heard_ns)
         if self.delays.syncs.latest_ns > self.config.heartbeat_ns:
             proposer.election.check_disk(proposer.followers.quorum_heard_ns())
+
+    def is_heartbeat_first(self, beat: int) -> bool:
+        """A link without a queue carries only the first message of a burst, so reports could displace every heartbeat."""
+        if self.delays.slow_links.are_full():
+            return True
+        silent_ns = self.context.now_ns - self.round_trips.completed_ns
+        return silent_ns > SILENT_HEARTBEATS * self.config.heartbeat_ns and beat % 2 == 1
 
     def on_heartbeat_sent(self, beat: int) -> None:
         self.proposals.resends.beat = beat

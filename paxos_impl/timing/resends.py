@@ -10,6 +10,7 @@ Rules
 * A **stalled** first slot is repeated just ahead of each heartbeat, which could otherwise take the last room in a full link
   every time. A small one is stalled after a retransmission interval and a round trip, a large one after repeated losses.
   On slow links, one loss is enough.
+* **Full links** (``full_link.py``) would lose most of a burst. They get one copy in place of each omitted heartbeat.
 """
 
 from paxos_impl.timing.mechanism import Mechanism
@@ -49,6 +50,8 @@ class Resends(Mechanism):
         self.blocking_since_ns = 0
         self.is_stalled = False
         self.lost_ns = 0
+        self.in_place_of_heartbeat: list[int] = []
+        """On full links: the slot to repeat now, if there is one."""
 
     def note_answer(self, source: int, beat: int) -> bool:
         """Returns whether that acceptor seems to have missed the first open slot."""
@@ -73,8 +76,20 @@ class Resends(Mechanism):
             first.losses -= 1  # so each further copy needs another loss
         return self.is_stalled
 
+    def note_heartbeat_left_out(self, round_trip_ns: int) -> bool:
+        """Returns whether a copy takes its place on full links. The next ``take_due`` then returns it."""
+        overdue_ns = max(self.config.retransmit_ns, round_trip_ns + self.config.heartbeat_ns)
+        for slot, proposal in self.slots.proposals.items():
+            is_overdue = self.context.now_ns - proposal.sent_ns >= overdue_ns
+            if self._seems_lost(proposal) or (is_overdue and proposal.size_bytes <= GUESSED_BYTES_MAX):
+                self.in_place_of_heartbeat = [slot]
+                return True
+        return False
+
     def take_due(self) -> list[int]:
         """The slots to repeat now."""
+        if self.slow_links.are_full():
+            return self._take_due_on_full_links()
         now_ns = self.context.now_ns
         proposals = self.slots.proposals
         if self.is_stalled:
@@ -84,12 +99,21 @@ class Resends(Mechanism):
         if lost := self._take_lost(overdue):
             self.guesses = GUESSES_PER_LOSS
             self.lost_ns = now_ns
+            self.slow_links.watch()
             return lost
         if abs(now_ns - self.lost_ns) > LOSSY_TIMEOUTS * self.config.election_timeout_ns:  # the clock may be set back
             self.guesses = 0
         if not overdue:
             return []
         return [slot for slot in self._guess(overdue) if proposals[slot].size_bytes <= GUESSED_BYTES_MAX]
+
+    def _take_due_on_full_links(self) -> list[int]:
+        self.is_stalled = False
+        self.suspects = {}
+        self.guesses = 0
+        due = self.in_place_of_heartbeat
+        self.in_place_of_heartbeat = []
+        return due
 
     def _guess(self, overdue: list[int]) -> list[int]:
         first = next(iter(self.slots.proposals))

@@ -3,8 +3,8 @@
 On such a link, requests crowd out their answers. So no round trip can be measured, and every wait ends too soon.
 
 Rules
-* Only a node **in trouble** watches its links: one that asks for pre-votes, whose first open slot is stalled, or whose
-  clients repeat a command while separate learners have yet to apply a chosen one.
+* Only a node **in trouble** watches its links: one that asks for pre-votes, has just taken over, has lost or stalled
+  Accepts, or whose clients repeat a command while separate learners have yet to apply a chosen one.
 * A link is **slow** if several messages in a row arrive further apart than heartbeats, and more were sent than have
   arrived. Fewer gaps are enough if they are even, as behind a full queue. The shortest gap is the link's *interval*.
 * Each shorter gap lowers the interval, but at most by half, because jitter can bring two messages together.
@@ -13,11 +13,13 @@ Rules
   only fill longer pauses. Probes are rare, and pace reports and detours are left out.
 * Now and then a heartbeat follows right after another message. If the link has recovered, the two arrive together.
 * If a node has no quorum without slow links, its **waits are longer**, and as a leader it opens one slot at a time.
+* A faster link may still be **full** (``full_link.py``). If a leader has no quorum without such links, it also opens one slot
+  at a time, and leaves out most heartbeats. Its waits stay the same.
 
 Leaving a message out is always safe, because the network may lose it too.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Any
 
 from paxos_impl.messages import (
@@ -40,6 +42,7 @@ from paxos_impl.messages import (
     Relayed,
 )
 from paxos_impl.runtime.config import Config
+from paxos_impl.timing.full_link import FullLink
 from paxos_impl.timing.views import ProcessView
 
 WATCH_TIMEOUTS = 10
@@ -97,6 +100,7 @@ class _Link:
         """The kind, ballot and slot of that request."""
         self.probed_ns = _NEVER_NS
         self.tested_ns = 0
+        self.fullness = FullLink(config)
 
     def note_arrival(self, now_ns: int) -> None:
         gap_ns = now_ns - self.heard_ns
@@ -209,6 +213,7 @@ class SlowLinks:
         if source not in self.links:
             self.links[source] = _Link(self.config)
         link = self.links[source]
+        link.fullness.note_arrival(now_ns, now_ns - link.heard_ns, is_vote=type(message) is Accepted)
         link.note_arrival(now_ns)
         if type(message) in _ANSWERS:
             link.answered_ns = now_ns
@@ -216,6 +221,8 @@ class SlowLinks:
             self.leader = source
         if link.interval_ns:
             self.troubled_ns = now_ns
+            self._watch_for(SILENT_TIMEOUTS)
+        elif link.fullness.is_full(now_ns):
             self._watch_for(SILENT_TIMEOUTS)
         elif link.gaps_ns and now_ns - self.troubled_ns < WATCH_TIMEOUTS * self.config.election_timeout_ns:
             self._watch_for(CALM_TIMEOUTS)
@@ -231,6 +238,7 @@ class SlowLinks:
         kind = type(message)
         if kind is not Relayed:  # its answer depends on a third node, which may be dead
             link.offered += 1
+            link.fullness.sent += 1
         if not self.is_slow(target):
             return True
         if kind in _REQUESTS:
@@ -245,6 +253,17 @@ class SlowLinks:
         """Whether this node reaches a quorum only with slow links."""
         return self.is_watching and self.allowance_ns(for_acceptors=True) > 0
 
+    def are_full(self) -> bool:
+        """Whether this node reaches a quorum only with full links."""
+        if not self.is_watching:
+            return False
+        full = [peer for peer in self._voters() if self._is_full(peer)]
+        return bool(full) and not self._has_fast_quorum(without=full)
+
+    def _is_full(self, peer: int) -> bool:
+        """A slow link has stricter rules."""
+        return self.links[peer].fullness.is_full(self.clock.now_ns) and not self.is_slow(peer)
+
     def allowance_ns(self, for_acceptors: bool) -> int:
         """How much longer a wait for the acceptors may last, or else one for the leader."""
         awaited = self._voters() if for_acceptors else [self.leader]
@@ -256,8 +275,9 @@ class SlowLinks:
         """With co-located roles, any replica may have become a member."""
         return [peer for peer in self.links if self.config.collapsed or peer in self.config.acceptors]
 
-    def _has_fast_quorum(self) -> bool:
+    def _has_fast_quorum(self, without: Collection[int] = ()) -> bool:
         since_ns = self.clock.now_ns - ANSWERED_TIMEOUTS * self.config.election_timeout_ns
-        fast = [peer for peer in self._voters() if self.links[peer].answered_ns > since_ns and not self.is_slow(peer)]
+        voters = [peer for peer in self._voters() if peer not in without]
+        fast = [peer for peer in voters if self.links[peer].answered_ns > since_ns and not self.is_slow(peer)]
         own_votes = 1 if self.config.collapsed else 0
         return len(fast) + own_votes >= self.config.quorum
