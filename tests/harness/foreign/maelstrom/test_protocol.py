@@ -18,6 +18,7 @@ def asked(f: str, kind: Any, error: str | None = None) -> Call:
 def judge(directory: Path, calls: list[Call], *notes: FaultEvent) -> list[str]:
     run = SimpleNamespace(directory=directory)
     case: Any = SimpleNamespace(calls=calls, faults=list(notes), run=run, problems={"history": []}, ended_ns=3)
+    case.notes = lambda kind: [row for row in notes if row.kind == kind]
     return [violation.rule for violation in check(case).violations]
 
 
@@ -49,4 +50,5 @@ def test_violation_quotes_the_error_that_a_node_printed(tmp_path: Path) -> None:
     run = SimpleNamespace(directory=tmp_path)
     calls = [asked("echo", "info", "timeout")]
     case: Any = SimpleNamespace(calls=calls, faults=[], run=run, problems={"history": []}, ended_ns=3)
+    case.notes = lambda kind: []
     assert check(case).violations[0].sentence.endswith("n1 printed: KeyError: 'x'")
