@@ -97,7 +97,8 @@ def test_first_run_has_each_assumed_fault_however_costly_its_chains_are(tmp_path
 
 
 def test_search_goes_on_without_the_restarts_that_always_fail(tmp_path, monkeypatch):
+    """After a failed power cut it avoids only those, so it may need a second failure to blame all restarts."""
     monkeypatch.setattr(planning, "RUN_CALLS", 4000)
-    result = search(f"{FRAIL}:NeverStartsAgain", tmp_path, runs=4)
+    result = search(f"{FRAIL}:NeverStartsAgain", tmp_path, runs=8)
     assert 0 < result.failures < 4
     assert "restarts" in read_search(Path(result.directory)).explored.progress.campaign.avoided
