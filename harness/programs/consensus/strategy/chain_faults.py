@@ -161,7 +161,7 @@ class _Episode:
             return self._lasting_crash(trigger)
         if stop.way == Way.UNANSWERED:
             return faults.lose_replies(trigger)
-        if stop.point == Point.RENAME and stop.restart == Restart.ALL:  # the others must get to replace theirs
+        if stop.restart == Restart.ALL:  # the others must get to replace their files
             return faults.held_requests(trigger, self._all_replaced_ns)
         if stop.way == Way.RESTARTS:
             is_chosen = stop.point == Point.QUORUM
@@ -267,7 +267,7 @@ class _Episode:
         if stop.point == Point.WRITE:
             kind, _ = crash_at_write(self._program, prefers_kill=position > 0)
             return [Fault(kind, STEP + "author", trigger=trigger, duration_ns=MILLISECOND)]
-        if stop.point == Point.RENAME and stop.restart == Restart.ALL:
+        if stop.restart == Restart.ALL:
             return self._faults.restart(trigger, "author,others", self._all_replaced_ns)
         if stop.point == Point.RENAME:  # it may have more files to replace
             return self._faults.restart(trigger, "author", self._scale.flight_ns)

@@ -70,6 +70,7 @@ class Restart(Enum):
     NOBODY = ""
     VOTERS = "the voters restart"
     ALL = "the proposer and all acceptors restart"
+    """Only at a replaced file."""
 
 
 class Ending(Enum):

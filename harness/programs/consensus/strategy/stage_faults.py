@@ -120,7 +120,7 @@ class StageFaults:
 
 def on_links(model: FaultModel, kind: str, nodes: Sequence[str], way: str, **params: Parameter) -> Iterator[Fault]:
     """A fault for the whole run, if the model allows it."""
-    if nodes and kind in model.kinds and params.get("probability") != 0:
+    if kind in model.kinds and params.get("probability") != 0:
         params["way"] = WITHIN if model.is_one_program else way
         target = "all" if len(nodes) == len(model.nodes) else named_nodes(nodes)
         yield Fault(kind, target, at_ns=0, duration_ns=UNTIL_THE_END, params=params)
