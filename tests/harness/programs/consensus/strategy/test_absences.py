@@ -5,6 +5,7 @@ import random
 import pytest
 from msgspec.structs import replace
 
+from harness.programs.consensus.strategy.absences import STRIKES, Strike, lag
 from harness.programs.consensus.strategy.circumstances import (
     DENSE,
     THEME_PERIOD,
@@ -19,6 +20,7 @@ from harness.programs.consensus.strategy.program import Printed, Program
 from harness.programs.consensus.strategy.run import Run
 from harness.programs.consensus.strategy.search import search_faults
 from harness.programs.consensus.strategy.time_scale import TimeScale
+from nemesis.draws import stream
 from nemesis.plan import MILLISECOND, SECOND, Pace
 from nemesis.strategies.explored import LAGS, Progress, skips_after
 from tests.harness.programs.consensus.strategy.test_search import THREE_REPLICAS, check_within, generated_model
@@ -88,6 +90,26 @@ def test_faults_stay_within_the_fault_model(seed):
     duration_ns = load_of(circumstances, SCALE, seed, LATER).duration_ns
     faults = search_faults(Run(program, circumstances, seed, duration_ns, SCALE.recovery_ns, progress))
     check_within(program.model, faults, duration_ns)
+
+
+def faults_of_lag(program, number=0, seed=0):
+    run = Run(program, Circumstances(), seed, SCALE.duration_ns, SCALE.recovery_ns, LATER)
+    return lag(run, LAGS[0], number, stream(str(seed))).faults
+
+
+@pytest.mark.parametrize(
+    ("extra_rate", "rates"),
+    [(30, {10}), (2, {1}), (0, set())],
+    ids=["shared among three nodes", "the least that a surge can send", "none to spare"],
+)
+def test_lag_of_a_service_is_shortened_by_the_writes_that_it_can_take(extra_rate, rates):
+    faults = faults_of_lag(WITH_SNAPSHOTS._replace(has_clients=True, extra_rate=extra_rate))
+    assert {fault.params["per_second"] for fault in faults if fault.kind == "surge"} == rates
+
+
+def test_learner_is_killed_before_a_held_transfer_so_that_its_peers_reconnect():
+    number = STRIKES.index((Strike.HELD, 1))
+    assert {faults_of_lag(WITH_SNAPSHOTS, number, seed)[0].kind for seed in range(12)} == {"kill"}
 
 
 def test_timer_of_the_program_does_not_slow_the_links():

@@ -23,7 +23,7 @@ from harness.programs.consensus.strategy.time_scale import TimeScale
 from harness.programs.consensus.strategy.variations import variations_for
 from nemesis.draws import stream
 from nemesis.plan import SECOND, Pace
-from nemesis.strategies.explored import Explored, Progress, Yield, without_ending
+from nemesis.strategies.explored import DENSE_FAULTS, Explored, Progress, Yield, without_ending
 from tests.harness.programs.consensus.strategy.test_search import ALL_STEPS, THREE_REPLICAS, WITH_LEADER, faults_of
 from tests.harness.programs.consensus.strategy.test_variations import QUORUM, VOTE
 
@@ -128,6 +128,14 @@ def test_one_lucky_family_does_not_take_over_the_search():
     assert usual < steered <= MAX_STEERING**2 * usual
 
 
+def test_new_states_of_dense_faults_are_not_credited_to_pairs_of_variations():
+    def pairs_played(lucky):
+        yields = {str(Chain((VOTE,))): Yield(10, 0), lucky: Yield(10, 50)}
+        return families_played(agenda_for(Printed(votes=True), Progress(yields=yields)), 100)[PAIRS]
+
+    assert pairs_played(DENSE_FAULTS) < pairs_played("a chain with two variations")
+
+
 def test_seeds_begin_with_different_families_and_different_chains_of_one_size():
     assert len({family for seed in range(30) for family in families_played(agenda_for(ALL_STEPS, seed=seed), 1)}) > 1
     assert len({agenda_for(ALL_STEPS, seed=seed).next_of(PLAIN) for seed in SEEDS}) > 1
@@ -153,8 +161,9 @@ def test_sampled_chains_include_some_that_no_single_variation_gives():
         (Chain((QUORUM,)), Chain((RESTART,))),
         (Chain((RESTART,)), Chain((VOTE, VOTE, VOTE, VOTE))),
         (Chain((VOTE, RESTART)), Chain((RESTART, VOTE))),
+        (Chain((QUORUM, RESTART)), Chain((RESTART, QUORUM))),
     ],
-    ids=["plain before varied", "varied before much longer", "last stop first"],
+    ids=["plain before varied", "varied before much longer", "last stop first", "last stop first at equal size"],
 )
 def test_aim_gets_the_simpler_chain_first_and_the_other_one_later(earlier, later):
     for seed in SEEDS:
@@ -179,6 +188,12 @@ def test_chain_that_an_aim_repeats_does_not_starve_its_family():
     for _ in range(10):
         agenda.next_for(Chain((VOTE,)).__eq__)
     assert families_played(agenda, 20)[PLAIN]
+
+
+def test_repeats_of_a_fragile_chain_use_up_the_turns_of_its_family():
+    """Otherwise a continued campaign would begin each run with that family."""
+    agenda = agenda_for(Printed(votes=True), Progress(played={str(Chain((VOTE,), has_long_reign=True)): 30}))
+    assert not families_played(agenda, 100)["long reign"]
 
 
 def test_only_the_first_episode_to_reach_a_state_is_credited():

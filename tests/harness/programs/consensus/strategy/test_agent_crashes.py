@@ -95,5 +95,12 @@ def test_restart_of_the_program_makes_an_absent_agent_miss_the_decision(model, f
     assert restarts == (returns if is_restarted else [])
 
 
+@pytest.mark.parametrize("ending", [Ending.AT_ONCE, Ending.LATE, Ending.RESTARTED])
+def test_other_endings_do_not_restart_the_whole_program(ending):
+    program = Program(RESTARTING, TimeScale(Pace(forked=3, streams_only=True)), WITH_LEADER)
+    faults = episode_faults(program, Chain((Stop(Point.VOTE),), ending=ending), stream("episode"), episode=1)
+    assert ("kill", "all") not in {(fault.kind, fault.target) for fault in faults}
+
+
 def test_threads_crash_with_their_program():
     assert {crash.target for runs in range(2) for crash in crashes_in(RESTARTING, runs, forked=0)} == {"all"}

@@ -15,8 +15,10 @@ from nemesis.plan import SECOND
 from nemesis.tolerance.fault_model import USUAL_KINDS
 from tests.harness.programs.consensus.strategy.test_search import ALL_STEPS, THREE_REPLICAS, WITH_LEADER
 from tests.harness.programs.consensus.strategy.test_variations import (
+    FORKED,
     MUTE_VOTE,
     NO_PROMISE,
+    ONE_NODE,
     PACE,
     QUORUM,
     RENAME,
@@ -146,7 +148,9 @@ def test_each_choice_of_a_chain_injects_its_fault_whatever_is_drawn(one, expecte
 
 def test_half_of_the_nodes_leave_for_several_decisions():
     [fault] = faults_of(chain(Stop(Point.VOTE, company=Company.HALF)))
-    assert len(fault.target.split(",")) == 3
+    leavers = set(fault.target.removeprefix("agent:").split(","))
+    assert len(leavers) == 3
+    assert leavers < set(SIX)
     assert fault.until.endswith("th step:decided")
 
 
@@ -222,6 +226,8 @@ def test_last_absence_ends_when_the_others_have_gone_on(one, until):
         (chain(VOTE, NO_PROMISE), 1, False),
         (chain(VOTE, NO_PROMISE), 2, True),
         (chain(Stop(Point.VOTE, Way.RESTARTS)), 2, True),
+        (chain(Stop(Point.RENAME, restart=Restart.ALL)), 2, True),
+        (chain(RENAME, has_lag=True), 2, False),
     ],
 )
 def test_delicate_episode_waits_until_the_one_before_it_has_calmed_down(one, episode, waits):
@@ -273,8 +279,9 @@ def test_cut_lets_new_calls_through_only_if_nobody_goes_on_without_the_agent(nee
     assert any("window_ns" in fault.params for fault in faults) == needs_every_agent
 
 
-def test_restart_is_sometimes_a_kill_and_sometimes_a_power_cut():
-    kinds = {fault.kind for seed in SEEDS for fault in faults_of(chain(RESTARTED_VOTERS), seed)}
+@pytest.mark.parametrize("one", [chain(RESTARTED_VOTERS), chain(VOTE, ending=Ending.RESTARTED)], ids=str)
+def test_restart_is_sometimes_a_kill_and_sometimes_a_power_cut(one):
+    kinds = {fault.kind for seed in SEEDS for fault in faults_of(one, seed)}
     assert kinds >= {"kill", "power"}
 
 
@@ -316,6 +323,14 @@ def test_threads_of_one_program_get_no_slow_links_and_their_voter_replies_late()
     threads = program(roles={"": SIX[:1]}, needed={"": 1}, restarting=(), takers=SIX[:1])
     assert "delay" not in {fault.kind for fault in faults_of(chain(VOTE, RENAME), of=threads)}
     assert matching(faults_of(LATE_REPLY, of=threads), "mute", "voter", ":vote")
+
+
+@pytest.mark.parametrize(
+    ("of", "way"), [(program(), "out"), (program(pace=FORKED, **ONE_NODE), "within")], ids=["nodes", "forked agents"]
+)
+def test_slow_links_are_those_between_the_agents(of, way):
+    [slow] = matching(faults_of(chain(VOTE, RENAME), of=of), "delay", "all", ":vote")
+    assert slow.params["way"] == way
 
 
 @pytest.mark.parametrize("latency_ns", [0, 100 * LONGEST_NS], ids=["usual", "very slow"])
@@ -373,6 +388,11 @@ def test_all_nodes_get_time_to_replace_their_files_before_they_restart():
     assert restart.after_ns > program().scale.unit_ns // 2
     assert held_requests.params["peer"] == "clients"
     assert held_requests.params["delay_ns"] >= restart.after_ns
+
+
+def test_requests_that_are_held_for_a_restart_arrive_before_they_time_out():
+    held_requests, _ = faults_of(ALL_RESTART_AT_RENAME)
+    assert held_requests.params["delay_ns"] < program().scale.timeout_ns
 
 
 def test_proposer_with_a_single_vote_restarts_at_once():

@@ -7,15 +7,16 @@ from msgspec.structs import replace
 
 from harness.programs.consensus.strategy.circumstances import circumstances_of
 from harness.programs.consensus.strategy.dense_faults import dense_faults
-from harness.programs.consensus.strategy.program import Program
+from harness.programs.consensus.strategy.program import Printed, Program
 from harness.programs.consensus.strategy.run import Run
 from harness.programs.consensus.strategy.search import search_faults
 from harness.programs.consensus.strategy.time_scale import TimeScale
 from nemesis.draws import stream
 from nemesis.plan import MILLISECOND, SECOND, Pace
 from nemesis.strategies.explored import DENSE_FAULTS, MINORITY_DOWN, WAIT_FOR_LEARNERS, Progress
-from nemesis.tolerance.fault_model import allowed_kinds
+from nemesis.tolerance.fault_model import USUAL_KINDS, allowed_kinds
 from tests.harness.programs.consensus.strategy.test_search import THREE_REPLICAS, WITH_LEADER
+from tests.harness.programs.consensus.strategy.test_variations import FORKED, ONE_NODE, STREAMS
 
 PACE = Pace(latency_ns=MILLISECOND, takeover_ns=SECOND)
 PROGRAM = Program(THREE_REPLICAS, TimeScale(PACE), WITH_LEADER)
@@ -53,6 +54,40 @@ def test_power_fails_before_syncs_and_tears_writes():
 def test_faults_fit_the_transport_and_the_fault_model(changes, pace, kinds):
     program = Program(replace(THREE_REPLICAS, **changes), TimeScale(pace))
     assert {fault.kind for fault in many_episodes(program)} == {*kinds.split(), "pause", "stutter", "reset"}
+
+
+ONE_PROGRAM = replace(THREE_REPLICAS, **ONE_NODE)
+WITHOUT_DELAYS = replace(ONE_PROGRAM, kinds=USUAL_KINDS - {"delay"})
+
+
+@pytest.mark.parametrize(
+    ("model", "pace", "printed", "event"),
+    [
+        pytest.param(THREE_REPLICAS, PACE, WITH_LEADER, "sent", id="nodes"),
+        pytest.param(ONE_PROGRAM, FORKED, WITH_LEADER, "step:reply", id="forked agents"),
+        pytest.param(ONE_PROGRAM, STREAMS, WITH_LEADER, "step:decided", id="threads"),
+        pytest.param(ONE_PROGRAM, FORKED, Printed(), "step:decided", id="no votes"),
+        pytest.param(WITHOUT_DELAYS, FORKED, WITH_LEADER, "step:decided", id="no delays"),
+    ],
+)
+def test_cuts_wait_for_an_event_that_the_program_shows(model, pace, printed, event):
+    faults = many_episodes(Program(model, TimeScale(pace), printed))
+    assert {fault.trigger.split()[-1] for fault in faults if fault.kind == "partition"} == {event}
+
+
+def test_holes_may_be_in_any_link():
+    assert {fault.target for fault in many_episodes() if fault.params.get("shape") == "holes"} == {"all"}
+
+
+def test_pause_that_stands_in_for_holes_does_not_stop_the_whole_cluster():
+    faults = many_episodes(PROGRAM._replace(model=replace(THREE_REPLICAS, in_flight=())))
+    paused = {fault.target for fault in faults if fault.kind == "pause"}
+    assert paused
+    assert "all" not in paused
+
+
+def test_episode_has_no_noise_that_can_never_take_effect():
+    assert all(fault.params.get("probability") != 0 for fault in many_episodes())
 
 
 def test_times_follow_the_pace():

@@ -3,9 +3,10 @@
 import random
 
 import pytest
+from msgspec.structs import replace
 
 from harness.programs.consensus.fault_model import in_flight_within
-from harness.programs.consensus.strategy.circumstances import Circumstances, circumstances_of
+from harness.programs.consensus.strategy.circumstances import Circumstances, Links, circumstances_of
 from harness.programs.consensus.strategy.one_by_one import one_by_one
 from harness.programs.consensus.strategy.program import Printed, Program
 from harness.programs.consensus.strategy.run import Run
@@ -117,6 +118,24 @@ def test_links_get_faster_after_each_run_that_they_have_hindered():
         return next(fault.params["delay_ns"] for fault in faults if fault.kind == "delay" and not fault.episode)
 
     assert [delay_ns(runs) / MILLISECOND for runs in (0, 1, 2, 100)] == [8, 4, 2, 0.5]
+
+
+def faults_on_lossy_links(model):
+    """Those that last for the whole run, by kind."""
+    program = Program(model, TimeScale(Pace(forked=3 if model.is_one_program else 0)), WITH_LEADER)
+    run = Run(program, Circumstances(links=Links.LOSSY), 0, SECOND, SECOND, Progress())
+    return {fault.kind: fault for fault in search_faults(run) if not fault.episode}
+
+
+def test_lossy_links_lose_only_what_the_proposers_send_and_delay_everything():
+    faults = faults_on_lossy_links(replace(THREE_REPLICAS, takers=("n1",)))
+    assert (faults["drop"].target, faults["drop"].params["way"]) == ("agent:n1", "out")
+    assert (faults["delay"].target, faults["delay"].params["way"]) == ("all", "both")
+
+
+def test_link_faults_of_one_program_act_between_its_processes():
+    alone = FaultModel({"": ("n1",)}, {"": 1}, (), USUAL_KINDS, ("n1",), in_flight=("lost", "held"))
+    assert {fault.params["way"] for fault in faults_on_lossy_links(alone).values()} == {"within"}
 
 
 def test_long_run_gets_the_first_chains_that_it_can_afford_unless_its_duration_is_fixed():

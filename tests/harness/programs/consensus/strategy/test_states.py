@@ -65,6 +65,11 @@ def test_order_in_which_the_acceptors_have_voted_does_not_matter():
     assert last_state(*votes) == last_state(*reversed(votes))
 
 
+def test_acceptor_without_a_vote_does_not_make_the_order_of_the_votes_matter():
+    votes = (vote("A", 1, "x"), vote("B", 2, "y"))
+    assert last_state(promise("C", 2), *votes) == last_state(promise("C", 2), *reversed(votes))
+
+
 def test_state_marks_who_has_learned_and_who_has_restarted_since_its_last_step():
     restart = Step(RESTARTED, "A")
     assert last_state(vote("A", 1, "x"), Step("learned", "A", "7"), Step("learned", "learner", "7")) == "!1:1a!"

@@ -72,9 +72,24 @@ def test_program_loses_only_the_variations_that_need_what_it_lacks(limited, lost
     assert offered(program()) - offered(limited) == lost & offered(program())
 
 
+ONLY_WITH_LEADER = {"no promise to a leader", "long reign", "two reigns", "first vote is not stored"}
+ONE_NODE = {"roles": {"": SIX[:1]}, "needed": {"": 1}, "restarting": SIX[:1], "takers": SIX[:1]}
+FORKED = replace(STREAMS, forked=3)
+
+
 def test_variations_for_a_stable_leader_need_one():
-    only_with_leader = {"no promise to a leader", "long reign", "two reigns", "first vote is not stored"}
-    assert offered(program(WITH_LEADER)) - offered(program()) == only_with_leader
+    assert offered(program(WITH_LEADER)) - offered(program()) == ONLY_WITH_LEADER
+
+
+def test_program_that_prints_no_votes_is_not_assumed_to_have_a_stable_leader():
+    assert offered(program(Printed())).isdisjoint(ONLY_WITH_LEADER)
+
+
+@pytest.mark.parametrize("name", ["no promise to a leader", "first vote is not stored"])
+def test_variation_that_needs_a_node_for_each_agent_is_not_offered_to_forked_agents(name):
+    """A Queue keeps the messages for a crashed agent, and a write to the shared disk does not show its author."""
+    assert name in offered(program(WITH_LEADER, STREAMS))
+    assert name not in offered(program(WITH_LEADER, FORKED, **ONE_NODE))
 
 
 MUTE_VOTE = Stop(Point.VOTE, Way.MUTE)
@@ -92,6 +107,7 @@ RENAME = Stop(Point.RENAME)
         ("long reign", chain(VOTE, QUORUM), [chain(VOTE, QUORUM, has_long_reign=True)]),
         ("long reign", chain(QUORUM), []),
         ("two reigns", chain(VOTE, QUORUM), [chain(VOTE, Stop(Point.REIGN), has_long_reign=True)]),
+        ("two reigns", chain(VOTE, VOTE, QUORUM), [chain(VOTE, VOTE, Stop(Point.REIGN), has_long_reign=True)]),
         ("two reigns", chain(VOTE), []),
         ("two reigns", chain(VOTE, NO_PROMISE), []),
         ("late reply", chain(VOTE, VOTE, VOTE), [chain(Stop(Point.VOTE, victim=Victim.LATE_REPLY), VOTE, MUTE_VOTE)]),
@@ -104,6 +120,8 @@ RENAME = Stop(Point.RENAME)
         ("no promise to a leader", chain(VOTE, QUORUM), [chain(VOTE, NO_PROMISE)]),
         ("first vote is not stored", chain(VOTE, VOTE), [chain(VOTE, UNSTORED_VOTE)]),
         ("first vote is not stored", chain(VOTE, QUORUM), []),
+        ("proposer restarts", chain(VOTE, VOTE), [chain(VOTE, Stop(Point.VOTE, Way.RESTARTS))]),
+        ("proposer restarts", chain(VOTE, MUTE_VOTE), []),
         ("replaced file", chain(QUORUM), [chain(RENAME, has_lag=True)]),
         ("replaced file", chain(VOTE, VOTE), [chain(VOTE, RENAME)]),
         ("replaced file", chain(VOTE, VOTE, has_lag=True), [chain(VOTE, RENAME, has_lag=True)]),
