@@ -341,6 +341,8 @@ class NodeOutput(OutputLog):
         self.on_excess: Callable[[], None] | None = None
         """Called once, if the program prints more than ``IN_REAL_TIME`` allows."""
         self._limit = OutputLimit(IN_REAL_TIME)
+        self._starved_s = 0.0
+        """For how long a busy machine has held up ``take``. A full pipe then holds up the program, which hides its rate."""
         self._fds = [read_fd] if isinstance(read_fd, int) else list(read_fd)
         self._readable = select.epoll()
         for fd in self._fds:
@@ -351,10 +353,16 @@ class NodeOutput(OutputLog):
         return self._readable.fileno()
 
     def take(self, data: bytes, stream: Hashable = 0, pid: int = UNKNOWN) -> list[str]:
-        if self.on_excess and self._limit.is_exceeded_by(data, time.monotonic()):
+        if self.on_excess is None:
+            return super().take(data, stream, pid)
+        began_s = time.monotonic()
+        processor_s = time.thread_time()
+        if self._limit.is_exceeded_by(data, began_s - self._starved_s):
             self.on_excess()
             self.on_excess = None
-        return super().take(data, stream, pid)
+        events = super().take(data, stream, pid)
+        self._starved_s += time.monotonic() - began_s - (time.thread_time() - processor_s)
+        return events
 
     def read(self) -> list[str] | None:
         """Append the available output, and return its events. Returns None once all streams are closed."""

@@ -157,3 +157,29 @@ def test_load_start_marker_is_logged_but_excluded_from_the_last_output(tmp_path:
         "    0.000 -- here the load begins --",
     ]
     assert last_lines(tmp_path / "n1.log", 2) == ["starting", "ready"]
+
+
+@pytest.mark.parametrize("processor_share", [1, 0.1, 0.01])
+@pytest.mark.parametrize(("idle_s", "is_refused"), [(0, True), (0.06, False)], ids=["endless", "below the limit"])
+def test_limit_on_output_does_not_depend_on_the_machines_load(
+    tmp_path, monkeypatch, processor_share, idle_s, is_refused
+):
+    clock = SimpleNamespace(wall_s=0.0, processor_s=0.0)
+
+    def handle(*_):
+        clock.processor_s += 0.02
+        clock.wall_s += 0.02 / processor_share
+
+    monkeypatch.setattr(OutputLog, "take", handle)
+    monkeypatch.setattr(
+        output, "time", SimpleNamespace(monotonic=lambda: clock.wall_s, thread_time=lambda: clock.processor_s)
+    )
+    write, kept = opened(tmp_path / "n1.log")
+    refusals = []
+    kept.on_excess = lambda: refusals.append(clock.wall_s)
+    for _ in range(1000):
+        clock.wall_s += idle_s
+        kept.take(b"\n" * 1000)
+    os.close(write)
+    kept.close()
+    assert len(refusals) == is_refused
