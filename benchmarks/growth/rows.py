@@ -15,6 +15,8 @@ FAULTS_LAST_MS = 4000
 CROWD_MS = 20_000
 """The virtual time that ``crowd.py`` gets."""
 CALM: dict[str, object] = {"backend": "virtual", "faults": "none", "duration": "1s", "seed": 1}
+VARIATIONS = 24
+"""A retest refuses fewer, because they could not show a fix."""
 RUN = "recorded"
 """The name of the folder with the run that a feature works on."""
 
@@ -131,7 +133,7 @@ def _on_run(feature: str, **options: object) -> Callable[[int, Path], Use]:
 
 
 def _retest(instances: int, folder: Path) -> Use:
-    return Use("retest", {"system": _printing(instances).options["system"], "runs": 2, "jobs": 1}, (RUN,))
+    return Use("retest", {"system": _printing(instances).options["system"], "runs": VARIATIONS, "jobs": 1}, (RUN,))
 
 
 def _profile(seconds: int, folder: Path) -> Use:
@@ -191,11 +193,11 @@ ROWS = (
         "retest-instances",
         "instances",
         2,
-        1000,
+        100,
         _retest,
         CLI + API + PYTEST,
         _disagreement,
-        evidence="0 of 2 variations failed",
+        evidence=f"0 of {VARIATIONS} variations failed",
     ),
     Row("bundle-instances", "instances", 2, 1000, _on_run("bundle"), CLI + API, _disagreement),
     Row("profile-duration", "seconds", 2, 5, _profile, CLI),
