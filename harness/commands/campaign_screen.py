@@ -53,9 +53,9 @@ def print_passed_campaign(result: CampaignResult, warnings: Sequence[str], colum
         *_at_most(rows_for_warnings, list(_warnings(result, [*warnings, *undecided]))),
         *_old_findings(result),
         *summary,
-        Paragraph("pace", caveats_of(result).pace, is_filler=True),
         *_remarks(result),
         Paragraph("to find more", _advice(result)),
+        Paragraph("pace", caveats_of(result).pace),
     ]
     print_ranked(paragraphs, rows, columns)
 

@@ -119,10 +119,12 @@ def test_any_passing_campaign_fits_twelve_rows_with_its_note(screen, capsys, col
         assert next_line.split()[:4] == ["next", "torture", "simulate", "--continue"]
 
 
-def test_passing_search_shows_the_measured_pace_if_it_has_room(screen):
+@pytest.mark.parametrize("gaps", [0, 3, 30])
+def test_passing_search_shows_the_measured_pace_however_much_was_not_tested(screen, gaps):
     pace = "a value takes 5 ms, up to 300 ms if the leading agent is cut off"
     result = CampaignResult(5, 900, 400, 0, 1, 2.0, False, [], {}, "store/campaign/latest", slots=77)
-    text = screen(print_campaign, replace(result, scope=Scope("agents restart", pace=pace)), [])
+    untested = [f"rule {number} had nothing to examine in any of the runs" for number in range(gaps)]
+    text = screen(print_campaign, replace(result, scope=Scope("agents restart", pace=pace), untested=untested), [])
     assert re.search(rf"^  pace +{pace}$", text, re.MULTILINE)
 
 
