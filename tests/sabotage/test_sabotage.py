@@ -31,6 +31,7 @@ RULES = {
 }
 """The prefixes of the rules that each harm may break."""
 TRACED_IN_CI = [Combination(shape, harm, Moment.FAULTS) for shape, harm in zip(Shape, Harm, strict=False)]
+TRACED_IN_CI.append(Combination(Shape.SERVICE, Harm.STOP_WITHOUT_MINORITY, Moment.TRIAL))  # so busy that calls run out
 NEEDS_TRACER = (Shape.NODE_JS, Shape.UDP_ROLES)  # the latter's clients are programs
 NEEDS_FAULT = (Harm.HANG_AFTER_RESTART, Harm.NO_FAILOVER, Harm.STOP_WITHOUT_MINORITY)
 

@@ -65,6 +65,8 @@ POLL_NS = 500 * MILLISECOND
 RETRY_WAIT_NS = 8 * SECOND
 STALL_BUDGETS = 3
 """A run that should show a stall may cost as much as this many measurements, since it must outlast the recovery time."""
+STALL_RECOVERIES = 1.25
+"""It gets the calls for this many recovery times."""
 _GONE_ON = f"{ordinal(ENOUGH_DECISIONS)} {DECIDED}"
 
 
@@ -142,7 +144,8 @@ def measure_pace(calm: Observed, model: FaultModel, max_rate: float, run: Run) -
             run(_plan_without_leader(calm, gap_ns, pace))
         if pace.removal or not pace.waited_ns:
             if pace.removal != "kill" and "kill" in _removals(model) and _has_stalled(probe):
-                run(_probe_plan(calm, gap_ns, list(_probe_faults(calm, model, pace, "kill"))))
+                with_kill = _probe_plan(calm, gap_ns, list(_probe_faults(calm, model, pace, "kill")))
+                run(_outlasting_recovery(with_kill, probe))
             break
     return pace
 
@@ -277,6 +280,13 @@ def _plan_without_leader(calm: Observed, gap_ns: int, pace: Pace) -> Plan:
     cut = Fault(PARTITION, "leader", trigger=DECIDED, until=_GONE_ON, duration_ns=limit_ns, episode=1)
     plan = _probe_plan(calm, gap_ns, [replace(cut, params={IN_FLIGHT: HELD}, must_serve=True)])
     return replace(plan, virtual=replace(plan.virtual, max_calls=plan.virtual.max_calls + STALL_BUDGETS * MAX_CALLS))
+
+
+def _outlasting_recovery(plan: Plan, stalled: Observed) -> Plan:
+    """Give the plan the calls that a stall needs to count, if it is as busy as the earlier one."""
+    needed = int(STALL_RECOVERIES * plan.settle_ns * stalled.calls / stalled.length_ns)
+    calls = max(plan.virtual.max_calls, min(needed, STALL_BUDGETS * MAX_CALLS))
+    return replace(plan, virtual=replace(plan.virtual, max_calls=calls))
 
 
 def _with_probe(pace: Pace, probe: Observed, removal: str) -> Pace:
