@@ -39,6 +39,8 @@ def scenario_of(combination):
     match harm:
         case Harm.HANG_AFTER_RESTART:
             return _restart(program.voter, moment)
+        case Harm.NO_FAILOVER if shape is Shape.QUEUES and moment is Moment.TRIAL:
+            return Scenario(None, 2 * SEARCH_S, {})  # only the kill for good shows it, which follows an episode
         case Harm.NO_FAILOVER:
             return _absence(program.leader, moment)
         case Harm.STOP_WITHOUT_MINORITY:
