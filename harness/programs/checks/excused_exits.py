@@ -375,7 +375,9 @@ def was_hindered(case: Case, stop: Stop) -> bool:
 
 def has_unrelated_error(case: Case, stop: Stop) -> bool:
     """Whether it has died of an uncaught error that names no obstacle, so that a fault may be a coincidence."""
-    error = uncaught_errors.at_end(_last_words(case, stop))
+    lines = _last_words(case, stop)
+    # Its other threads may have gone on printing until the exit.
+    error = uncaught_errors.at_end(lines) or uncaught_errors.at_end(without_routine(case, stop.process, lines))
     return error is not None and not error.lost_connection and not _BLAMES_SURROUNDINGS.search(error.text)
 
 

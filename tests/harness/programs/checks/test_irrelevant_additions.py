@@ -11,7 +11,7 @@ import pytest
 from harness.backends.exits import EXIT_OUTPUT_LINES
 from harness.record.excuses import voiding
 from tests.harness.programs.checks.recordings import ZERO_NS, Run
-from tests.harness.programs.checks.test_excuses import EDGES
+from tests.harness.programs.checks.test_excuses import EDGES, exits
 
 ROUTINE_LINES = (
     "INFO checksum verified",
@@ -89,3 +89,18 @@ def test_guilty_twins_never_pass(tmp_path, addition, seed):
         if not results.violations and not voiding(results.excused):
             hidden.append(f"{edge.id}: {excuses}")
     assert not hidden, "\n".join(hidden)
+
+
+@pytest.mark.parametrize("repeats", [1, EXIT_OUTPUT_LINES, 50])
+@pytest.mark.parametrize("error", ["StopIteration", "Stale: ballot 3"])
+@pytest.mark.parametrize("routine", ROUTINE_LINES)
+def test_routine_lines_do_not_excuse_an_uncaught_error_at_a_start(tmp_path, routine, error, repeats):
+    run = Run(tmp_path / "run")
+    run.log(0, "n2", routine)
+    run.fault("kill", 1, 2, "n2")
+    run.fault("partition", 1, 15, "n2")
+    for line in ("Traceback (most recent call last):", '  File "a.py", line 1, in <module>', error):
+        run.log(2.1, "n2", line)
+    exits(run, 2.1, "\n".join([routine] * repeats))
+    results = run.results()
+    assert results.violations or voiding(results.excused)
