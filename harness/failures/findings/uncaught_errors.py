@@ -1,7 +1,8 @@
 """Finds the errors that have ended a thread, a task or a process, in the output of Python, the JVM and Node.js.
 
 The class of an error does not matter. What counts is a mark that only the runtime's handler of last resort prints, so a
-traceback that the program has caught and logged is not found.
+traceback that the program has caught and logged is not found. Python's main thread has no such mark, so ``at_end`` and
+``of_main_thread`` are evidence only if the process has then failed.
 """
 
 import re
@@ -30,6 +31,8 @@ _ANNOUNCEMENT_LINES = 8
 """asyncio describes the task or transport on several lines before the traceback."""
 _ENTRIES = {("process.py", "_bootstrap"), ("threading.py", "_bootstrap_inner")}
 """Only the traceback that ends a ``multiprocessing`` process or a thread begins with such a frame."""
+_MAIN_ENTRIES = ("<module>", "_run_module_as_main")
+"""A traceback begins where its error was caught. If that is such a frame, it has passed through the whole program."""
 _THREAD = "Exception in thread "
 _JVM_THREAD = re.compile(r'Exception in thread ".*?" \S')
 _JVM_RUNTIME_FRAME = re.compile(r"\s+at (java|jdk|sun)\.")
@@ -99,6 +102,25 @@ def at_end(lines: Sequence[str]) -> Uncaught | None:
         return _of_node(lines, printed[-1])
     raised = python_tracebacks.ending(lines[: printed[-1] + 1])
     return _from_raised(raised.culprit)._replace(ends_process=True) if raised else None
+
+
+def of_main_thread(lines: Sequence[str]) -> Uncaught | None:
+    """The last error that has ended a Python program, whose exit handlers and other threads may have printed more."""
+    for position in reversed(range(1, len(lines))):
+        if not python_tracebacks.is_header(lines[position - 1]):
+            continue
+        frame = python_tracebacks.frame_in(lines[position])
+        if frame is None or frame.function not in _MAIN_ENTRIES:
+            continue
+        if raised := python_tracebacks.last_of_chain(lines, position - 1):
+            with_causes = python_tracebacks.raised_at(lines, raised.position) or raised
+            return _from_raised(with_causes.culprit)._replace(ends_process=True)
+    return None
+
+
+def last_marked(lines: Sequence[str]) -> Uncaught | None:
+    errors = (marked_at(lines, position) for position in reversed(range(len(lines))) if is_marked(lines[position]))
+    return next(filter(None, errors), None)
 
 
 def _of_python(lines: Sequence[str], position: int) -> Uncaught | None:

@@ -14,6 +14,8 @@ from harness.programs.checks.last_words import ROUNDING_NS
 from harness.record.log_lines import LogLine
 
 _LAST_WORDS_NS = 1_000_000_000
+_LINGERING_NS = 10_000_000_000
+"""Exit handlers and other threads may keep a process alive for this long after its error."""
 _QUOTED_LINES = 5
 
 
@@ -31,8 +33,8 @@ class ChildExit(NamedTuple):
         is_in_time = self.began_ns - ROUNDING_NS <= line.time_ns <= self.ended_ns + ROUNDING_NS
         return line.pid == self.pid and line.source == self.source and is_in_time
 
-    def last_lines(self, case: Case) -> list[LogLine]:
-        lines = case.logs.between(self.ended_ns - _LAST_WORDS_NS, self.ended_ns + ROUNDING_NS, self.source)
+    def last_lines(self, case: Case, period_ns: int = _LAST_WORDS_NS) -> list[LogLine]:
+        lines = case.logs.between(self.ended_ns - period_ns, self.ended_ns + ROUNDING_NS, self.source)
         return list(filter(self.has_printed, lines))
 
     def exit(self, case: Case) -> Exit:
@@ -57,6 +59,7 @@ def fatal_error(case: Case, child: ChildExit) -> tuple[LogLine, Uncaught] | None
     """
     if child.code <= 0:
         return None
-    lines = child.last_lines(case)
-    error = uncaught_errors.at_end([line.text for line in lines])
+    lines = child.last_lines(case, _LINGERING_NS)
+    texts = [line.text for line in lines]
+    error = uncaught_errors.of_main_thread(texts) or uncaught_errors.at_end(texts)
     return (lines[error.position], error) if error else None

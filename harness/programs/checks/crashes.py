@@ -100,10 +100,10 @@ def check(case: Case, of_agents: Sequence[Violation | Excuse] = ()) -> CheckResu
         excused += excuses
         if violation:
             violations.append(violation)
-    for ended in requested_exits(case):
+    for ended, asked_ns in requested_exits(case):
         if ended.node in trusted(case):
             continue
-        if _is_unreported_crash(case, ended, reported):
+        if _is_unreported_crash(case, ended, asked_ns, reported):
             text = f"{ended.node} {describe_exit(case, ended)} while it shut down, by {instant(ended.time_ns)}"
             violations.append(run.violation(text, ended, rule="crash/unprovoked", anomaly="Crash"))
         elif ended.code not in CLEAN_CODES:
@@ -190,8 +190,11 @@ def _hidden_crashes(case: Case, run: Recording, found: list[Violation]) -> Itera
         yield with_reason(run.violation(text, ended, rule="crash/unprovoked", anomaly="Crash"), case, ended)
 
 
-def requested_exits(case: Case) -> Iterator[Exit]:
-    """The exits that ``terminate`` and ``upgrade`` asked for, at the end of the fault. A hung node has no code."""
+def requested_exits(case: Case) -> Iterator[tuple[Exit, int]]:
+    """The exits that ``terminate`` and ``upgrade`` asked for, each with the time of the request.
+
+    An exit has the time of the end of its fault. A hung node has no code.
+    """
     for row in case.faults:
         time_ns = row.time_ns - case.started_ns
         for node, outcome in row.evidence.get("stopped", {}).items():
@@ -200,7 +203,7 @@ def requested_exits(case: Case) -> Iterator[Exit]:
             asked_ns = min(one.time_ns for one in case.faults if one.fault == row.fault) - case.started_ns
             since_ns = -math.inf if code in CRASH_CODES else asked_ns - ROUNDING_NS
             output = "" if code in (None, *CLEAN_CODES) else last_output(case, name, time_ns, since_ns)
-            yield Exit(time_ns, name, code, output)
+            yield Exit(time_ns, name, code, output), asked_ns
 
 
 def _stopped_program(case: Case, row: FaultEvent, node: str) -> str:
@@ -218,9 +221,10 @@ def last_output(case: Case, name: str, time_ns: int, since_ns: float = -math.inf
     return "\n".join(line.text for line in case.logs.last(_LAST_LINES, sources, since_ns, time_ns - 1))
 
 
-def _is_unreported_crash(case: Case, ended: Exit, reported: list[Violation]) -> bool:
+def _is_unreported_crash(case: Case, ended: Exit, asked_ns: int, reported: list[Violation]) -> bool:
     is_reported = any(ended.node in report.agents for report in reported)
-    error = uncaught_errors.at_end(last_words(case, ended.node, ended.time_ns, ended.output))
+    lines = last_words(case, ended.node, ended.time_ns, ended.output, ended.time_ns - asked_ns + ROUNDING_NS)
+    error = uncaught_errors.of_main_thread(lines) or uncaught_errors.at_end(lines)
     has_error = runtime_errors.is_programming_error(ended.output) or (error and not error.may_follow_shutdown)
     has_crashed = ended.code in CRASH_CODES or bool(has_error)
     return has_crashed and not is_reported and not rule_for_stop(case, _stop(case, ended))

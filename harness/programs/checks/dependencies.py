@@ -69,7 +69,7 @@ def _breakages(case: Case) -> Iterator[Breakage]:
 
 
 def _deaths(case: Case) -> Iterator[Breakage]:
-    exits = [*Recording(case).exits, *(ended for ended in requested_exits(case) if ended.code in CRASH_CODES)]
+    exits = [*Recording(case).exits, *(ended for ended, _ in requested_exits(case) if ended.code in CRASH_CODES)]
     for row in case.notes(SIGNAL_NOTE):
         code = -row.evidence["signal"]
         exits.append(Exit(row.time_ns - case.started_ns, row.targets[0], code, row.evidence["said"]))

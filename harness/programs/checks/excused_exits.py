@@ -375,10 +375,14 @@ def was_hindered(case: Case, stop: Stop) -> bool:
 
 def has_unrelated_error(case: Case, stop: Stop) -> bool:
     """Whether it has died of an uncaught error that names no obstacle, so that a fault may be a coincidence."""
-    lines = _last_words(case, stop)
-    # Its other threads may have gone on printing until the exit.
-    error = uncaught_errors.at_end(lines) or uncaught_errors.at_end(without_routine(case, stop.process, lines))
-    return error is not None and not error.lost_connection and not _BLAMES_SURROUNDINGS.search(error.text)
+    lines = last_words(case, stop.process, stop.time_ns - case.started_ns, stop.output, START_NS)
+    # Its exit handlers and other threads may have gone on printing until the exit.
+    errors = (
+        uncaught_errors.of_main_thread(lines),
+        uncaught_errors.last_marked(lines),
+        uncaught_errors.at_end(lines) or uncaught_errors.at_end(without_routine(case, stop.process, lines)),
+    )
+    return any(error and not error.lost_connection and not _BLAMES_SURROUNDINGS.search(error.text) for error in errors)
 
 
 def _may_hinder_start(begin: FaultEvent, stop: Stop) -> bool:

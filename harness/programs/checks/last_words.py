@@ -16,10 +16,10 @@ ROUNDING_NS = 1_000_000
 """Log stamps may be rounded to milliseconds, so a line can seem this much later than the exit."""
 
 
-def last_words(case: Case, process: str, time_ns: int, output: str) -> list[str]:
-    """The lines of the process's last second. ``output``, the few that were recorded with the stop, identifies it."""
+def last_words(case: Case, process: str, time_ns: int, output: str, period_ns: int = _RECENT_NS) -> list[str]:
+    """The lines of the process's last period. ``output``, the few that were recorded with the stop, identifies it."""
     recorded = without_ansi(output).strip().splitlines()
-    recent = case.logs.between(time_ns - _RECENT_NS, time_ns + ROUNDING_NS, process)
+    recent = case.logs.between(time_ns - period_ns, time_ns + ROUNDING_NS, process)
     own = [line for line in recent if recorded and line.text.strip() == recorded[-1].strip()]
     if not own:
         return recorded
