@@ -24,6 +24,7 @@ SNAPSHOT = re.compile(rf"At {INSTANT}, (\w+) installed a snapshot")
 LOSS = re.compile(rf"At {INSTANT}, (\w+) sent `[^`]*` to ([\w, ]+), which was lost")
 PERIOD = re.compile(rf"\({INSTANT} to {INSTANT}\)")
 STUCK = re.compile(rf"at instance (\d+) since {INSTANT}")
+FAULT_ENDS = re.compile(r"(Fault #\d+|The fault) ends: ")
 SAYS_LOST = ("it was lost", "the network lost it")
 
 
@@ -87,7 +88,10 @@ def _of_event(facts: Facts, event: Event, verdict_ns: int) -> Iterator[str]:
     yield from _unknown_nodes(facts, " ".join([event.node, event.peer, *event.nodes, event.text]))
     if event.time_ns > verdict_ns + ROUNDING_NS:
         yield "it comes after the violation"
-    if event.lane == "fault" and not _is_among(event.time_ns, facts.fault_begins_ns):
+    if event.lane == "fault" and FAULT_ENDS.match(event.text):
+        if not _is_among(event.time_ns, facts.fault_ends_ns):
+            yield "no fault ended then"
+    elif event.lane == "fault" and not _is_among(event.time_ns, facts.fault_begins_ns):
         yield "no fault began then"
     if (logged := re.match(r"(?:logged|printed:) `([^`…]*)", event.text)) and not _has_line(facts, event, logged[1]):
         yield "no such line was printed then"

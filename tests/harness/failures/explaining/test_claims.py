@@ -39,7 +39,7 @@ def explained_mutant(name, directory):
     pytest.fail(f"{name} has survived")
 
 
-@pytest.mark.nightly_except("B01", "C01", "L03")
+@pytest.mark.nightly_except("A37", "B01", "C01", "L03")
 @pytest.mark.parametrize("name", SEEDS)
 def test_built_in_paxos(tmp_path, name):
     explanation = explained_mutant(name, tmp_path)
