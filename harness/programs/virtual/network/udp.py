@@ -63,7 +63,7 @@ class _Path(msgspec.Struct):
     """Whether ``FailedCalls`` knows that a datagram has found a socket."""
 
 
-_Packet = tuple[_Path, bytes, int, Senders]
+_Packet = tuple[_Path, bytes, int, Senders, WireRow]
 """A datagram on its way: its path, ``data``, ``observed`` and ``senders``."""
 
 
@@ -204,9 +204,9 @@ class UdpSocket(InetSocket):
         arrives_ns = now_ns + min(delays) if delays else None
         row = link.record(now_ns, arrives_ns, data, UDP)
         senders = () if arrivals is None else arrivals.endpoint(machine.number, thread.process.pid).note_sent()
-        packet = (path, data, observed, senders)
+        packet = (path, data, observed, senders, row)
         for delay_ns in delays:
-            own_row = row if now_ns + delay_ns == arrives_ns else None  # the record has only the first copy
+            own_row = row if now_ns + delay_ns == arrives_ns else None  # the record follows the first copy
             if arrivals is None or not delay_ns:
                 self._after(delay_ns, self._arrive, packet, own_row)
             else:
@@ -304,7 +304,7 @@ class UdpSocket(InetSocket):
         return best[-1]
 
     def _arrive(self, packet: _Packet, row: WireRow | None) -> None:
-        path, data, observed, senders = packet
+        path, data, observed, senders, row_of_send = packet
         network, target, source, address = self.network, path.link.target, path.source, path.address
         if path.is_group:
             listeners = self._group_listeners(target, address, path.interface)
@@ -330,6 +330,8 @@ class UdpSocket(InetSocket):
                 )
         if is_taken and target.observer is not None:
             target.observer.arrived(observed)
+        if is_taken and row_of_send[ARRIVAL] is None:  # the earlier copies were lost
+            row_of_send[ARRIVAL] = network.scheduler.now
         if not is_taken and target.is_node and row is not None:
             row[ARRIVAL] = None
 
