@@ -136,7 +136,7 @@ class _Run:
             requests.NOBODY_NOTICES: Stall(share=share),
             requests.LATE_DATA: Stall(duration_s, share, closed_ends=(self._dice.choice((CALLER, LISTENER)),)),
             requests.OUTAGE: Stall(outage_s=duration_s),
-            requests.REBOOT: Stall(duration_s),
+            requests.REBOOT: Stall(),
         }
         if kind in stalls:
             cluster.proxy.stall(stalls[kind])
@@ -146,6 +146,9 @@ class _Run:
             self._signal(node, signal.SIGSTOP)
         elif kind in (requests.RESTART, requests.REBOOT):
             cluster.restart(node)
+        if kind == requests.REBOOT:  # however slow the start is, the old data must come after it
+            cluster.wait_until_listening(node, TIMEOUT_S)
+            cluster.proxy.release(duration_s)
 
     def _signal(self, node: str, number: signal.Signals) -> None:
         process = self._cluster.processes[node]

@@ -29,6 +29,10 @@ class Stall(NamedTuple):
     """For so long, new connections are accepted, and then never carry anything."""
 
 
+class _Release(NamedTuple):
+    after_s: float
+
+
 class Proxy:
     """Forwards each of the listening sockets to its target. It has a process of its own, so no server inherits its sockets."""
 
@@ -41,6 +45,10 @@ class Proxy:
     def stall(self, stall: Stall) -> None:
         self._order(stall)
 
+    def release(self, after_s: float) -> None:
+        """End the latest stall, this long from now."""
+        self._order(_Release(after_s))
+
     def close_stalled(self) -> None:
         """Close both ends of each stalled connection, as TCP's own timeouts do in the end."""
         self._order(None)
@@ -49,7 +57,7 @@ class Proxy:
         self._process.kill()
         self._process.join()
 
-    def _order(self, order: Stall | None) -> None:
+    def _order(self, order: Stall | _Release | None) -> None:
         self._orders.send(order)
         self._orders.recv()
 
@@ -73,6 +81,7 @@ class _Forwarder:
     def __init__(self, orders: Connection, seed: int) -> None:
         self._orders = orders
         self._links: list[_Link] = []
+        self._last_stalled: list[_Link] = []
         self._pieces = random.Random(seed)
         self._victims = random.Random(seed)
         self._outage_until_s = 0.0
@@ -108,15 +117,22 @@ class _Forwarder:
         writer.close()
 
     def _obey(self) -> None:
-        stall = self._orders.recv()
-        if stall is None:
-            self._close_stalled()
-        else:
-            self._outage_until_s = max(self._outage_until_s, asyncio.get_running_loop().time() + stall.outage_s)
-            for link in self._links:
-                if link.flowing.is_set() and self._victims.random() < stall.share:
-                    link.stall(stall)
+        match self._orders.recv():
+            case Stall() as stall:
+                self._stall(stall)
+            case _Release(after_s):
+                for link in self._last_stalled:
+                    asyncio.get_running_loop().call_later(after_s, link.flowing.set)
+            case None:
+                self._close_stalled()
         self._orders.send("done")
+
+    def _stall(self, stall: Stall) -> None:
+        self._outage_until_s = max(self._outage_until_s, asyncio.get_running_loop().time() + stall.outage_s)
+        flowing = (link for link in self._links if link.flowing.is_set())
+        self._last_stalled = [link for link in flowing if self._victims.random() < stall.share]
+        for link in self._last_stalled:
+            link.stall(stall)
 
     def _close_stalled(self) -> None:
         for link in self._links:

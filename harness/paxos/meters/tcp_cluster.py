@@ -6,6 +6,7 @@ import os
 import signal
 import socket
 import sys
+import time
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from multiprocessing.process import BaseProcess
@@ -17,6 +18,7 @@ import paxos_impl
 from harness.paxos.meters.proxy import Proxy
 
 NODES = ("r0", "r1", "r2")
+POLL_S = 0.02
 
 
 class TcpCluster:
@@ -90,6 +92,15 @@ class TcpCluster:
     def restart(self, name: str, *, join: bool = False) -> None:
         self.kill(name)
         self._start(name, join=join)
+
+    def wait_until_listening(self, name: str, timeout_s: float) -> None:
+        """It also returns if the server has stopped or the time is up, which the caller's next request will show."""
+        host, _, port = self._own_addresses[name].rpartition(":")
+        until_s = time.monotonic() + timeout_s
+        while self.processes[name].is_alive() and time.monotonic() < until_s:
+            with suppress(OSError), socket.create_connection((host, int(port)), timeout_s):
+                return
+            time.sleep(POLL_S)
 
     def sockets(self) -> dict[str, int]:
         """How many each server has open."""
