@@ -1,7 +1,8 @@
 """A Hypothesis state machine that drives a simulated cluster: Hypothesis chooses the faults, and shrinks them.
 
 Rules advance time, kill, restart, pause and resume agents, break and heal links, cut the power, and read every key. The
-oracles are checked after each rule. At the end the run is healed and checked like any other. In a test file::
+oracles are checked after each rule. At the end the run is healed and checked like any other, except for stalls during
+the faults. In a test file::
 
     from harness.paxos.hypothesis_machine import machine_of
 
@@ -55,6 +56,9 @@ class SteppedSimulation(Simulation):
 
     def _start_clients(self) -> None:
         """Do nothing: ``begin`` has already started the clients."""
+
+    def _watch_for_stalls(self) -> None:
+        """Do nothing: the faults are over, and the healed cluster says nothing about what it could do during them."""
 
 
 class ClusterMachine(RuleBasedStateMachine):

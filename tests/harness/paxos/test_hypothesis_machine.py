@@ -72,3 +72,22 @@ def test_all_faults_are_healed_at_the_end() -> None:
     machine.teardown()
     assert not machine.simulation.cluster.network.links.by_link
     assert all(process.up and not process.paused for process in machine.simulation.processes)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("warm_ms", [0, 400])
+@pytest.mark.parametrize("fault", ["kill", "pause", "cut"])
+def test_time_without_a_majority_is_no_stall_once_it_is_healed(fault: str, warm_ms: int) -> None:
+    machine = ClusterMachine()
+    machine.begin(warm_ms)
+    for agent in (0, 1):
+        if fault == "kill":
+            machine.kill(agent, back=False)
+        elif fault == "pause":
+            machine.pause(agent)
+        else:
+            machine.cut_link(agent, agent + 1)
+            machine.cut_link(agent, agent + 2)
+    machine.advance(2000)
+    machine.teardown()
+    assert machine.simulation.violations() == []
