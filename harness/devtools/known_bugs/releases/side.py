@@ -17,17 +17,19 @@ from harness.devtools.known_bugs.releases.install import install, search_path
 from harness.devtools.known_bugs.rows import SEEDS_PER_TRIAL
 from harness.devtools.revisions import start_python
 from harness.errors import UserError
+from harness.failures.reproducing.odds import least_to_pass
 from harness.failures.reproducing.retest import PlanRetest, RetestResult
 from harness.host.children import die_with_parent
 from harness.record.own_commit import PACKAGE_ROOT, own_version
 from harness.record.results import EXIT_INTERRUPTED, Verdict
 from harness.regression.checkout import check_out
 from harness.regression.repository import Repository
+from nemesis.plan.reproducer import Reproducer
 
 CACHE = Path("build/releases")
 STORE = Path("store/releases")
-RETEST_RUNS = 2
-"""The failing plan itself, and a variation. The plan is not shrunk, so each costs as much as a run of the campaign."""
+RETEST_RUNS = least_to_pass(Reproducer(symptoms=(), backend=""))
+"""The fewest that a retest accepts. The plan is not shrunk, so each costs as much as a run of the campaign."""
 UNLIMITED = "100h"
 """The recorder ends a campaign, because ``--for`` counts real time."""
 

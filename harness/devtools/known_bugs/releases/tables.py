@@ -27,7 +27,7 @@ A bug is *found* if a failed run has its symptom, and a retest of that run on th
 `--write` adds a column to this page, with the processor time that the campaign had used when that run ended.
 A bug may also be found in another release than the listed one, if that release has it too. Each bug counts only once.
 
-That retest is weak evidence: it has only two runs of a plan that is not shrunk, and the fixed release has many other fixes too.
+That retest is weak evidence: it has few runs of a plan that is not shrunk, and the fixed release has many other fixes too.
 So a find is *unconfirmed*, and does not count, in two cases: the run could also show another bug with the same symptom, or
 the fixed release failed in a retest.
 
