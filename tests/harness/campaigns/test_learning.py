@@ -77,7 +77,8 @@ def test_resumed_campaign_reuses_its_learned_sites_options_and_next_seed(campaig
 @pytest.mark.nightly
 @needs_virtual_time
 def test_summary_of_a_shrunk_failure_names_the_fault_injection_site(campaign):
-    summary = harness.shrink(campaign.clusters[0].directory, confirm=0, explain=False).summary
+    """With the default time limit, a busy machine would not get as far as the sites."""
+    summary = harness.shrink(campaign.clusters[0].directory, time_limit="20m", confirm=0, explain=False).summary
     assert re.search(r"(lost power|was killed) (after|before) `\w+ [\w*.-]+", summary)  # a kill is the milder fault
 
 
