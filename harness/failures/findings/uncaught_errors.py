@@ -106,13 +106,12 @@ def at_end(lines: Sequence[str]) -> Uncaught | None:
 
 def of_main_thread(lines: Sequence[str]) -> Uncaught | None:
     """The last error that has ended a Python program, whose exit handlers and other threads may have printed more."""
-    for position in reversed(range(1, len(lines))):
-        if not python_tracebacks.is_header(lines[position - 1]):
-            continue
+    for position in reversed(range(len(lines))):
         frame = python_tracebacks.frame_in(lines[position])
         if frame is None or frame.function not in _MAIN_ENTRIES:
             continue
-        if raised := python_tracebacks.last_of_chain(lines, position - 1):
+        header = _header_above(lines, position)
+        if header is not None and (raised := python_tracebacks.last_of_chain(lines, header)):
             with_causes = python_tracebacks.raised_at(lines, raised.position) or raised
             return _from_raised(with_causes.culprit)._replace(ends_process=True)
     return None
@@ -142,7 +141,12 @@ def _header_for(lines: Sequence[str], position: int) -> int | None:
     frame = python_tracebacks.frame_in(lines[position])
     if frame is None or (frame.file.rpartition("/")[2], frame.function) not in _ENTRIES:
         return None
-    for index in range(position - 1, -1, -1)[:REPORT_LINES]:  # other threads may have printed in between
+    return _header_above(lines, position)
+
+
+def _header_above(lines: Sequence[str], position: int) -> int | None:
+    """The first line of the traceback, if this line is its first frame. Other threads may have printed in between."""
+    for index in range(position - 1, -1, -1)[:REPORT_LINES]:
         if python_tracebacks.is_header(lines[index]):
             return index
         if python_tracebacks.frame_in(lines[index]):

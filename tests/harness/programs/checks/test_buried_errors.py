@@ -98,6 +98,16 @@ def test_uncaught_error_never_passes(tmp_path, situation, report, count, linger_
     assert not passes(run)
 
 
+@pytest.mark.parametrize("report", [script, module, chained, thread])
+@SITUATIONS
+def test_uncaught_error_never_passes_wherever_another_thread_prints(tmp_path, situation, report):
+    lines = report("Stale: ballot 3")
+    for position in range(len(lines)):
+        run = Run(tmp_path / f"run{position}")
+        situation(run, [*lines[:position], "flushing the log", *lines[position:]], 6, 0)
+        assert not passes(run), position
+
+
 @ENDINGS
 @pytest.mark.parametrize("report", [script, module, chained, jvm, node])
 def test_uncaught_error_that_names_an_obstacle_excuses_a_start(tmp_path, report, count, linger_s):
