@@ -57,8 +57,12 @@ PATIENCES_PER_SNAPSHOT = 4
 SLOW_LINK_UNITS = 0.5
 SLOW_RESTART_SHARE = 0.4
 LATE_UNITS = (2, 6)
+HEAD_START_UNITS = 1.5
+"""Less than the followers' shortest timeout, which is mostly half of a takeover or more."""
 
 _CRASH = "crash"
+_TIMED_BY_RETURN = (Victim.RESTARTED_TIMERS, Victim.NOT_STORED)
+"""They need the earlier proposer back at once, which lost messages and connections that resume late would prevent."""
 
 
 def episode_faults(
@@ -104,7 +108,9 @@ class _Episode:
             yield self._lag()
         for position in range(len(self._chain.stops)):
             yield from self._before_stop(position)
-            yield self._stop(position) + self._second_victim(position) + self._restart(position)
+            # The next stop prefers the agents that were taken away first.
+            stage = self._restarted_timers(position) + self._stop(position)
+            yield stage + self._second_victim(position) + self._restart(position)
         if self._chain.stops[-1].victim == Victim.NEXT_WRITE:
             yield self._crash_in_next_write()
         elif self._chain.ending == Ending.UNINFORMED and self._program.can_empty_queues:
@@ -184,8 +190,8 @@ class _Episode:
             # Of two cuts on one link the first acts, and the proposer's must keep its requests.
             stage = self._leave(position, stop.way, "proposer", HELD)
             return stage + self._miss_phase_1(trigger, "bystander" if stop.point == Point.VOTE else "voter")
-        fate = HELD if _has_restart(following) else self._usual_fate
-        stage = self._leave(position, stop.way, self._leavers(position), fate)
+        is_held = _has_restart(following) or following.victim in _TIMED_BY_RETURN
+        stage = self._leave(position, stop.way, self._leavers(position), HELD if is_held else self._usual_fate)
         return self._leading_to(following, stage, trigger, self._ends[position])
 
     def _last_stop(self, position: int) -> Stage:
@@ -204,6 +210,8 @@ class _Episode:
         stop = self._chain.stops[position]
         if stop.point in FILE_POINTS and (position or self._chain.has_lag):  # the author stays with those returning
             return "others" if len(self._program.model.roles) == 1 else "proposer,others"
+        if position and self._chain.stops[position - 1].victim == Victim.RESTARTED_TIMERS:
+            return "proposer,returning"  # the late acceptor must not get to vote again
         author = "author," if stop.point in (Point.LEARNED, Point.REIGN) else ""
         return f"{author}proposer,voters,bystanders"
 
@@ -216,7 +224,8 @@ class _Episode:
         if way == Way.MUTE:
             return one_way(faults.cut(trigger, target, until, HELD, limit_ns), "mute")
         if way != Way.DOWN:
-            return faults.absence(trigger, target, until, fate, limit_ns)
+            is_timed = any(stop.victim in _TIMED_BY_RETURN for stop in self._chain.stops[position + 1 : position + 2])
+            return faults.absence(trigger, target, until, fate, limit_ns, may_spread=not is_timed)
         cut = faults.cut(trigger, target, until, LOST, limit_ns) if self._program.model.in_flight else []
         return cut + faults.downtime(trigger, target, until, limit_ns)
 
@@ -251,7 +260,18 @@ class _Episode:
         until = nth(later_ballots_with_votes, self._triggers[-1])
         target = "bystander" if has_voted_itself else "voter"
         absence = self._faults.cut(self._triggers[position], target, until, HELD, 2 * self._scale.patience_ns)
-        return one_way(absence, "mute") + delayed(one_way(absence, "deaf"), self._scale.flight_ns)
+        deaf = one_way(absence, "deaf")
+        if has_voted_itself and not self._program.printed.promises_in_instance and "pause" in model.kinds:
+            # Otherwise it would campaign meanwhile, and its higher ballot would arrive with the reply.
+            deaf += [replace(fault, kind="pause", params={}) for fault in absence]
+        return one_way(absence, "mute") + delayed(deaf, self._scale.flight_ns)
+
+    def _restarted_timers(self, position: int) -> Stage:
+        if self._chain.stops[position].victim != Victim.RESTARTED_TIMERS:
+            return []
+        after_ns = int(HEAD_START_UNITS * self._scale.unit_ns)
+        trigger = self._triggers[position]
+        return [Fault("kill", STEP + "others", trigger=trigger, after_ns=after_ns, duration_ns=MILLISECOND)]
 
     def _crash_in_next_write(self) -> Stage:
         """A node that rewrites its state for a rival's promise may lose the vote that only it can report."""

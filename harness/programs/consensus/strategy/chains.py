@@ -61,6 +61,8 @@ class Victim(Enum):
 
     NOBODY = ""
     LATE_REPLY = "an acceptor's replies are late"
+    RESTARTED_TIMERS = "the other followers restart"
+    """Their timers begin again, so the proposer that has just returned is the first to campaign."""
     NO_PROMISE = "an acceptor votes without having promised"
     NEXT_WRITE = "a node then crashes in a write"
     NOT_STORED = "a node has crashed just before it stored its vote"

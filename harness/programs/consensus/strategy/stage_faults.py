@@ -35,12 +35,14 @@ class StageFaults:
         self._draw = draw
         self._crashes = [kind for kind in ("power", "power", "kill") if kind in program.model.kinds]
 
-    def absence(self, trigger: str, target: str, until: str, fate: str, limit_ns: int) -> Stage:
+    def absence(
+        self, trigger: str, target: str, until: str, fate: str, limit_ns: int, *, may_spread: bool = True
+    ) -> Stage:
         """Takes the agents away in a manner that the others notice, and stops what they have sent."""
         removal = self._removal()
         if removal == PARTITION:
             cut = self.cut(trigger, target, until, fate, limit_ns)
-            return self._with_spread(cut) if self._draw() < SPREAD_SHARE else cut
+            return self._with_spread(cut) if self._draw() < SPREAD_SHARE and may_spread else cut
         absence = Fault(removal, STEP + target, trigger=trigger, until=until, duration_ns=limit_ns)
         return [*self.lose_in_flight(trigger, target), absence]
 

@@ -80,6 +80,12 @@ def _late_reply(chain: Chain, position: int) -> Chain | None:
     return varied and varied.with_stop(last, chain.stops[last]._replace(way=Way.MUTE))
 
 
+def _late_reply_after_reelection(chain: Chain, position: int) -> Chain | None:
+    """Only the ballot's own proposer gets the reply, and by chance it would seldom lead again."""
+    varied = _late_reply(chain, position) if chain.points == [Point.VOTE] * 3 else None
+    return varied and _setting(victim=Victim.RESTARTED_TIMERS)(varied, position + 1)
+
+
 def _no_promise(after: Point) -> Change:
     """The stop before it keeps the acceptor away during phase 1, and holds back the older requests for a vote."""
 
@@ -165,6 +171,11 @@ def _has_own_disks(program: Program) -> bool:
     return not program.model.is_one_program
 
 
+def _can_kill(program: Program) -> bool:
+    """After a power cut, the node's peers would go on using their dead connections."""
+    return "kill" in program.model.kinds
+
+
 def _has_even_role(program: Program) -> bool:
     return bool(program.even_roles)
 
@@ -199,14 +210,21 @@ WITHOUT_CRASHES = (
 )
 WITH_CRASHES = (
     Variation("voters restart", _setting(at=_AT_QUORUMS, restart=Restart.VOTERS), weight=8),
-    Variation("proposer restarts", _RESTARTED_PROPOSER, (_restarts_proposers,), weight=2.5, is_fragile=True),
+    Variation("proposer restarts", _RESTARTED_PROPOSER, (_restarts_proposers,), weight=4, is_fragile=True),
     Variation("crash at a write", _at_file(Point.WRITE, Restart.VOTERS), (_has_instances,), is_fragile=True),
     Variation("crash in the next write", _CRASH_IN_NEXT_WRITE, weight=2, is_fragile=True),
     Variation(
         "first vote is not stored",
         _not_stored_after_takeover,
         (_prints_promises, _has_stable_leader, _has_own_disks),
-        weight=3,
+        weight=6,
+    ),
+    Variation(
+        "late reply after a re-election",
+        _late_reply_after_reelection,
+        (_has_links, _has_company, _has_stable_leader, _has_own_disks, _can_kill),
+        weight=4,
+        is_fragile=True,
     ),
     Variation("replies are lost in a crash", _UNANSWERED, (_can_lose_replies,), weight=2),
     Variation("restart at a replaced file", _at_file(Point.RENAME, Restart.VOTERS), (_renames,), is_fragile=True),

@@ -86,6 +86,7 @@ def test_each_variation_changes_the_faults(name):
 
 ALL = "proposer,voters,bystanders"
 LATE_REPLY = chain(Stop(Point.VOTE, victim=Victim.LATE_REPLY), VOTE, MUTE_VOTE)
+REELECTION = LATE_REPLY.with_stop(1, Stop(Point.VOTE, victim=Victim.RESTARTED_TIMERS))
 CRASH_AT_WRITE = Stop(Point.WRITE, restart=Restart.VOTERS)
 RESTARTED_VOTERS = Stop(Point.PROMISES, restart=Restart.VOTERS)
 
@@ -270,6 +271,31 @@ def test_requests_of_a_new_leader_are_late_until_it_has_crashed():
 def test_late_reply_comes_from_another_node_than_the_proposer_and_arrives_at_the_last_stop(model, target):
     [late] = matching(faults_of(LATE_REPLY, of=program(**model)), "mute", target, ":vote")
     assert late.until == "2nd step:rival-vote"
+
+
+@pytest.mark.parametrize(
+    ("printed", "kinds", "is_paused"),
+    [(WITH_LEADER, USUAL_KINDS, True), (WITH_LEADER, USUAL_KINDS - {"pause"}, False), (ALL_STEPS, USUAL_KINDS, False)],
+)
+def test_late_acceptor_is_paused_if_it_could_campaign(printed, kinds, is_paused):
+    faults = faults_of(LATE_REPLY, of=program(printed, kinds=kinds))
+    assert bool(matching(faults, "pause", "bystander", ":vote")) == is_paused
+
+
+def test_first_proposer_gets_a_head_start_and_a_restarted_follower_as_its_company():
+    faults = faults_of(REELECTION, of=program(WITH_LEADER))
+    restart, *_ = (fault for fault in faults if fault.stage == 2)
+    assert (restart.kind, restart.target) == ("kill", "step:others")
+    assert 0 < restart.after_ns < PACE.takeover_ns / 2
+    assert matching(faults, "mute", "proposer,returning", "rival-vote")
+
+
+@pytest.mark.parametrize("one", [REELECTION, chain(VOTE, UNSTORED_VOTE)], ids=str)
+def test_first_proposer_returns_at_once_if_the_next_stop_counts_on_it(one):
+    faults = [fault for seed in range(40) for fault in faults_of(one, seed, program(WITH_LEADER))]
+    absences = [fault for fault in faults if fault.stage == 1 and fault.kind == "partition" and fault.until]
+    assert absences
+    assert all(fault.params["in_flight"] == "held" and "spread_ns" not in fault.params for fault in absences)
 
 
 @pytest.mark.parametrize("needs_every_agent", [False, True])

@@ -9,6 +9,7 @@ from harness.programs.consensus.strategy.program import Printed, Program
 from harness.programs.consensus.strategy.time_scale import TimeScale
 from harness.programs.consensus.strategy.variations import WITH_CRASHES, WITHOUT_CRASHES, variations_for
 from nemesis.plan import SECOND, Pace
+from nemesis.tolerance.fault_model import USUAL_KINDS
 from tests.harness.programs.consensus.strategy.test_search import ALL_STEPS, THREE_REPLICAS, WITH_LEADER
 
 SIX = tuple(f"n{number}" for number in range(1, 7))
@@ -72,13 +73,19 @@ def test_program_loses_only_the_variations_that_need_what_it_lacks(limited, lost
     assert offered(program()) - offered(limited) == lost & offered(program())
 
 
-ONLY_WITH_LEADER = {"no promise to a leader", "long reign", "two reigns", "first vote is not stored"}
+REELECTION = "late reply after a re-election"
+ONLY_WITH_LEADER = {"no promise to a leader", "long reign", "two reigns", "first vote is not stored", REELECTION}
 ONE_NODE = {"roles": {"": SIX[:1]}, "needed": {"": 1}, "restarting": SIX[:1], "takers": SIX[:1]}
 FORKED = replace(STREAMS, forked=3)
 
 
 def test_variations_for_a_stable_leader_need_one():
     assert offered(program(WITH_LEADER)) - offered(program()) == ONLY_WITH_LEADER
+
+
+@pytest.mark.parametrize("model", [{"kinds": USUAL_KINDS - {"kill"}}, {"in_flight": ()}, {"needed": {"": 5}}], ids=str)
+def test_reelection_needs_kills_links_and_two_spare_nodes(model):
+    assert REELECTION not in offered(program(WITH_LEADER, **model))
 
 
 def test_program_that_prints_no_votes_is_not_assumed_to_have_a_stable_leader():
