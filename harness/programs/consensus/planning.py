@@ -16,6 +16,7 @@ from harness.programs.consensus.strategy.circumstances import (
     Circumstances,
     Links,
     circumstances_of,
+    has_many_families,
     load_of,
     with_theme,
 )
@@ -246,6 +247,9 @@ def _narrowed(program: Program, progress: Progress, avoided: Collection[str]) ->
 
 def _circumstances(program: Program, seed: int, asked: PlanOptions) -> Circumstances:
     progress = asked.progress or Progress()
+    # The first run spends its time on the aims, and most other circumstances leave little for chains with crashes.
+    if progress.runs == 1 and has_many_families(program):
+        return Circumstances()
     is_first = asked.progress is not None and not progress.runs
     turn = seed - progress.storms.runs
     circumstances = circumstances_of(program, turn, is_first=is_first)

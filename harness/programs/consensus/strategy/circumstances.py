@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.programs.consensus.strategy.program import Program
+from harness.programs.consensus.strategy.program import Program, can_restart
 from harness.programs.consensus.strategy.time_scale import TimeScale
 from nemesis.draws import choice, stream
 from nemesis.faults.partition import HELD
@@ -197,6 +197,13 @@ def circumstances_of(program: Program, seed: int, *, is_first: bool = False) -> 
     if share > 0.5 and can_be_dense(program):
         usual = usual._replace(load=_UNDER_DENSE_FAULTS.get(usual.load, usual.load))
     return usual._replace(dense_share=share)
+
+
+def has_many_families(program: Program) -> bool:
+    """Whether its search depends on chains that aim crashes at votes. A service's depends on its clients' faults."""
+    printed = program.printed
+    has_log = printed.votes and not printed.single_decree and not program.has_clients
+    return has_log and program.can_take_agents_away and can_restart(program.model)
 
 
 def _turns_of(program: Program) -> Turns:
