@@ -83,7 +83,7 @@ def test_variations_for_a_stable_leader_need_one():
     assert offered(program(WITH_LEADER)) - offered(program()) == ONLY_WITH_LEADER
 
 
-@pytest.mark.parametrize("model", [{"kinds": USUAL_KINDS - {"kill"}}, {"in_flight": ()}, {"needed": {"": 5}}], ids=str)
+@pytest.mark.parametrize("model", [{"kinds": USUAL_KINDS - {"kill"}}, {"in_flight": ()}, {"needed": {"": 5}}])
 def test_reelection_needs_kills_links_and_two_spare_nodes(model):
     assert REELECTION not in offered(program(WITH_LEADER, **model))
 
