@@ -20,6 +20,7 @@ from harness.runs.run import STEPPER, Run
 from harness.runs.scheduling import offer_of
 from harness.systems.loading.hooks import has_hook
 from nemesis.faults import Fault, Trait, has_trait
+from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND
 from nemesis.recovery.removed_nodes import REMOVES_NODE
 from nemesis.recovery.verification import Past
@@ -170,6 +171,8 @@ class _Taker:
                 )
 
     def _can_repeat(self, fault: Fault) -> bool:
+        if fault.kind == VERIFY:  # its duration is a deadline, and not the length of any work
+            return False
         if not has_trait(fault.kind, Trait.RUNS_ACTION):
             return has_trait(fault.kind, Trait.ADDS_REQUESTS) and not fault.params.get("trial")
         action = str(fault.params["name"])

@@ -14,6 +14,8 @@ from harness.programs.servers.crash_images.scheduling.source import source_of
 from harness.programs.servers.crash_images.taking import Harvest, taking_images
 from harness.programs.virtual.crash_images import ImageOrder
 from harness.stored.plans import load_plan
+from nemesis.faults import Fault
+from nemesis.plan import MILLISECOND
 from nemesis.search_memory.table.cells import State
 
 pytestmark = pytest.mark.slow
@@ -92,12 +94,12 @@ class Store(System):
 """
 
 
-def run_with_images(folder, mistake):
+def run_with_images(folder, mistake, faults=()):
     (folder / "server.py").write_text(SERVER)
     (folder / "store.py").write_text(SYSTEM.format(mistake=mistake))
     options = {"strategy": "no-faults", "duration": "0.5s", "rate": 40, "seed": 1}
     run = harness.run(str(folder / "store.py"), backend=IN_PROCESS, store=folder / "store", **options)
-    plan = replace(load_plan(run.directory / "plan.json"), final_power_cut=False)
+    plan = replace(load_plan(run.directory / "plan.json"), final_power_cut=False, faults=faults)
     harvest = Harvest(ImageOrder(bytes_left=1 << 20, situations_left=100), CRASHES)
     with taking_images(harvest):
         attempt = RUNNER.attempt(plan, folder)
@@ -112,6 +114,14 @@ def test_plan_of_each_image_strikes_at_its_moment(tmp_path):
         assert found.backend == IN_PROCESS
         attempt = RUNNER.attempt(plan_for(found.moment, found.variants[-1]), tmp_path)
         assert attempt.begun[len(found.moment.kept)].time_ns == found.moment.time_ns, found.situation
+
+
+def test_verification_is_no_work_to_repeat_after_a_crash(tmp_path):
+    """Its duration is a deadline, so the cluster would get only as long to recover as it had needed before."""
+    verify = Fault("verify", "all", at_ns=MILLISECOND, from_ns=MILLISECOND)
+    found = run_with_images(tmp_path, "", (verify,)).found
+    assert any(0 in one.moment.active for one in found)
+    assert not any(one.moment.work for one in found)
 
 
 @pytest.mark.parametrize(
