@@ -5,7 +5,6 @@ from that line on, counted from 0. In an older run, a later row may go back, and
 """
 
 import re
-import shutil
 from array import array
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
@@ -55,7 +54,7 @@ def write_authors(log: Path, pids: Sequence[int]) -> None:
 def copy_authors(log: Path, copy: Path) -> None:
     if _file_for(log).is_file():
         _file_for(copy).parent.mkdir(exist_ok=True)
-        shutil.copyfile(_file_for(log), _file_for(copy))
+        _file_for(copy).write_bytes(_file_for(log).read_bytes())
 
 
 def read_authors(log: Path, lines: int) -> list[int]:

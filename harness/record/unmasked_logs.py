@@ -5,7 +5,6 @@ directory has only a link to that, which goes when the run ends.
 """
 
 import os
-import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -65,5 +64,8 @@ def start_copy(log: Path) -> Path | None:
     copy = _copy_of(log)
     copy.parent.mkdir(exist_ok=True)
     copy_authors(log, copy)
-    shutil.copyfile(log, copy.with_suffix(".new")).rename(copy)  # another process may be reading
+    unfinished = copy.with_suffix(".new")  # another process may be reading
+    # shutil uses the built-in `open`, which is the simulated one while a program of this process prints.
+    unfinished.write_bytes(log.read_bytes())
+    unfinished.rename(copy)
     return copy
