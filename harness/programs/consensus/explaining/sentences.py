@@ -138,7 +138,15 @@ class Sentences:
         current = [reply for reply in proposal.promises if reply.step.step.ballot == ballot.name]
         opening = "Besides its own, it" if story.own_promises(ballot, proposal) else "It"
         received = self._replies(current, "promise", ballot.name) if current else "no promise for this ballot"
-        return f" {opening} had received {received}.{self._contents(current)}"
+        return f" {opening} had received {received}.{self._contents(current)}{self._unpaired(ballot, proposal)}"
+
+    def _unpaired(self, ballot: Ballot, proposal: Proposal) -> str:
+        """Without this, the proposer would seem to have lacked a promise whose messages were only not understood."""
+        story = self._story
+        heard = {reply.step.step.agent for reply in proposal.promises}
+        earlier = (one for one in ballot.promises if one.time_ns <= proposal.time_ns and one.step.agent not in heard)
+        unpaired = [one for one in earlier if not story.cause_of(one).own and not story.replies_to(one)]
+        return f" Whether it had heard from {_agents(unpaired)} is not known." if unpaired else ""
 
     def _stale_promises(self, ballot: Ballot, proposal: Proposal) -> Iterator[str]:
         current = [reply for reply in proposal.promises if reply.step.step.ballot == ballot.name]

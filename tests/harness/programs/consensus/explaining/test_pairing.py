@@ -18,6 +18,7 @@ from tests.harness.programs.consensus.explaining.generated_paxos import (
     STYLES,
     Style,
     Trace,
+    json_line,
     scrambled,
 )
 
@@ -90,3 +91,15 @@ def test_unknown_format_is_paired_with_nothing_and_says_so(tmp_path):
     assert steps and all(not event.peer and "not known" in event.text for event in steps)
     assert any(event.peer for event in events)
     assert not any("replied" in sentence or "proposed" in sentence for sentence in Sentences(story, names))
+
+
+def test_promise_whose_reply_is_not_understood_is_not_told_as_missing(tmp_path):
+    def doubts(unreadable):
+        def encode(packet):
+            return scrambled(packet) if (packet.kind, packet.sender) == ("promise", unreadable) else json_line(packet)
+
+        story, payloads = story_of(Trace(Style(encode), seed=0), tmp_path / str(unreadable), instance=1)
+        return any("Whether it had heard from" in one for one in Sentences(story, AgentNames(story, payloads)))
+
+    assert any(map(doubts, (1, 2, 3)))
+    assert not doubts(None)
