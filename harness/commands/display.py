@@ -155,8 +155,8 @@ class Display:
             if stream is sys.stderr or stream.isatty():
                 self._written_s = time.monotonic()
                 self._is_mid_line = not text.endswith("\n")
-            elif self._is_live and self._view is None:
-                self._written_s = time.monotonic()  # a pager or `tee` may be about to show this text
+            elif self._view is None:
+                self._written_s = time.monotonic()  # a pager, `tee` or a log may be about to show this text
             return written
 
     def _refresh_until(self, stop: threading.Event) -> None:

@@ -307,7 +307,8 @@ class LogWatch:
             run.note(UNCALMED_NOTE, (), {})
             raise LimitReached(
                 f"after the faults, the nodes sent each other {flood.messages:,} messages in {span(flood.duration_ns)} "
-                "and hardly learned. That may be a livelock, but it costs too much to simulate until recovery_s; "
+                "and hardly learned. That may be a livelock, but it costs too much to simulate for the recovery time "
+                f"of {span(run.plan.settle_ns)}. If your program should recover sooner, declare recovery_s; "
                 "to wait anyway, set virtual.max_calls to 0 in the run's plan"
             )
 

@@ -339,7 +339,7 @@ def _crash_before_evidence(case: Case, results: Results, crash: Violation) -> st
     """A later crash is a finding."""
     sentence = crash.sentence.removeprefix(f"{crash.anomaly}: ")
     if not record_of(case).values.compared:
-        return f"{sentence}\n  Each agent starts in an empty directory, so its files need their full paths."
+        return f"{sentence}\n  If it lacks a file, give the full path: each agent starts in an empty directory."
     if _unfit_pattern(case, results):
         return f"{sentence}\n  No submitted value could be checked. Fix that crash first."
     return ""
