@@ -188,6 +188,7 @@ def test_own_run_is_checked_in_full_and_so_is_a_trusted_one(sender, marker):
 
 @needs_boxes
 @pytest.mark.slow
+@pytest.mark.nightly_except("False")
 @pytest.mark.parametrize("is_own", [True, False])
 def test_own_or_trusted_run_is_shrunk_for_the_known_findings(is_own, sender, marker):
     run = shutil.copytree(sender / "failed", marker.with_name("run"))

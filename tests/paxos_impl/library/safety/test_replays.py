@@ -137,6 +137,7 @@ def is_recorded(request, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.nightly_except("*-function", "*-file", "*-variable", "*-lazy import")
 @pytest.mark.parametrize("dependency", DEPENDENCIES)
 def test_every_node_starts_until_a_dependency_changes(project, is_recorded, dependency):
     project.write(*DEPENDENCIES[dependency])

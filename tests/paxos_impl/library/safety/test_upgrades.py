@@ -97,6 +97,7 @@ def strand_a_command(nodes, draw):
 
 
 @pytest.mark.slow
+@pytest.mark.nightly_except("0")
 @pytest.mark.parametrize("seed", range(6))
 def test_compatible_code_needs_at_most_a_clean_stop_and_loses_nothing(seed, monkeypatch):
     draw = random.Random(seed)
