@@ -46,8 +46,9 @@ from nemesis.triggers.sites import BEFORE, CODE, operation_of
 lazy from harness.programs.servers.storm.offer import Offer
 lazy from harness.programs.servers.storm.scheduler import StormScheduler
 
+_USE_VIRTUAL_TIME = "add --backend virtual, or use torture simulate --system"
 WITHIN_NEEDS_VIRTUAL_TIME = (
-    "only virtual time can disturb the messages between the processes of one node; add --backend virtual"
+    f"only virtual time can disturb the messages between the processes of one node; {_USE_VIRTUAL_TIME}"
 )
 _KNOWN_SITES: ContextVar[Callable[[], Memory | None]] = ContextVar("known_sites", default=lambda: None)
 
@@ -100,9 +101,9 @@ def check_supported(plan: Plan, unsupported: Mapping[str, str]) -> None:
 def _must_not_need_virtual_time(plan: Plan) -> None:
     for index, fault in enumerate(plan.faults):
         if fault.while_forming:
-            raise UserError(f"faults[{index}]: while_forming needs virtual time; add --backend virtual")
+            raise UserError(f"faults[{index}]: while_forming needs virtual time; {_USE_VIRTUAL_TIME}")
         if fault.episode:
-            raise UserError(f"faults[{index}]: an episode needs virtual time; add --backend virtual")
+            raise UserError(f"faults[{index}]: an episode needs virtual time; {_USE_VIRTUAL_TIME}")
         has_agents = kind_for(plan).has_inner_agents(plan.cluster) and not plan.client_links_faulty
         is_between_agents = has_agents and may_mean_agents(fault) and KINDS[fault.kind].device == "link"
         if fault.params.get("way") == WITHIN or is_between_agents:
@@ -111,7 +112,7 @@ def _must_not_need_virtual_time(plan: Plan) -> None:
             is_written_step = bool(split_anchor(event)[1]) and not fault.scenario
             is_call = event.startswith(BEFORE) or operation_of(event) == "allocate" or is_request(event)
             if event.startswith(CODE) or is_call or is_written_step:
-                raise UserError(f"faults[{index}]: only virtual time can wait for {event}; add --backend virtual")
+                raise UserError(f"faults[{index}]: only virtual time can wait for {event}; {_USE_VIRTUAL_TIME}")
 
 
 def distinct_faults(plan: Plan, *fields: str) -> list[tuple[int, Fault]]:
